@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,7 +19,7 @@ import (
 // oneWay is the delay of a distant login, in each direction.
 const oneWay = 20 * time.Millisecond
 
-// delay copies from one end to the other, each piece oneWay after it was written.
+// delay copies from one end to the other, each piece oneWay after it was written. It returns after the last.
 func delay(to, from net.Conn) {
 	type piece struct {
 		data []byte
@@ -26,31 +27,36 @@ func delay(to, from net.Conn) {
 	}
 	pieces := make(chan piece, 100)
 	go func() {
-		defer to.Close()
-		for p := range pieces {
-			time.Sleep(time.Until(p.due)) //nolint:forbidigo // in virtual time
-			to.Write(p.data)
+		defer close(pieces)
+		buffer := make([]byte, 64<<10)
+		for {
+			n, err := from.Read(buffer)
+			if err != nil {
+				return
+			}
+			pieces <- piece{slices.Clone(buffer[:n]), time.Now().Add(oneWay)}
 		}
 	}()
 
-	defer close(pieces)
-	buffer := make([]byte, 64<<10)
-	for {
-		n, err := from.Read(buffer)
-		if err != nil {
-			return
-		}
-		pieces <- piece{slices.Clone(buffer[:n]), time.Now().Add(oneWay)}
+	defer to.Close()
+	for p := range pieces {
+		time.Sleep(time.Until(p.due)) //nolint:forbidigo // in virtual time
+		to.Write(p.data)
 	}
 }
 
 // newDistantDaemon returns a host at a distance, whose daemon speaks API 1.50 and has no volumes.
 func newDistantDaemon(t *testing.T) *farHost {
 	t.Helper()
+
+	// Virtual time stops when the test returns, so the last pieces must arrive before that. This runs after the logins are closed.
+	var underway sync.WaitGroup
+	t.Cleanup(underway.Wait)
+
 	return newFarHost(t, func(h *farHost, stdio net.Conn) {
 		near, far := net.Pipe()
-		go delay(near, stdio)
-		go delay(stdio, near)
+		underway.Go(func() { delay(near, stdio) })
+		underway.Go(func() { delay(stdio, near) })
 
 		_ = Serve(context.Background(), far, far, func(context.Context) (net.Conn, error) {
 			if h.down.Load() {
@@ -58,10 +64,15 @@ func newDistantDaemon(t *testing.T) *farHost {
 			}
 			near, far := net.Pipe()
 			go serveNoVolumes(far)
-			return near, nil
+			return daemonSocket{near}, nil
 		}, error.Error)
 	})
 }
+
+// daemonSocket gives a pipe the half-close of a socket, to which a daemon with no request in hand answers by hanging up.
+type daemonSocket struct{ net.Conn }
+
+func (s daemonSocket) CloseWrite() error { return s.Close() }
 
 func serveNoVolumes(conn net.Conn) {
 	defer conn.Close()
