@@ -181,10 +181,11 @@ func (r *Recovery) takeOver(ctx context.Context) error {
 		return err
 	}
 
-	commitErr := r.cfg.Ledger.Commit(ctx)
-	if commitErr != nil {
+	defer r.cfg.Port.ListenOrRetry()
+	if err := r.cfg.Ledger.Commit(ctx); err != nil {
 		r.env.Ops.Go(r.cfg.Partitions.RetryRecordTakeover)
+		return fmt.Errorf("this host has taken the cluster over, but the others cannot rejoin until that is in the store. "+
+			"The daemon keeps trying: watch `minictl cluster status`: %w", err)
 	}
-	r.cfg.Port.ListenOrRetry()
-	return commitErr
+	return nil
 }

@@ -64,34 +64,35 @@ func (l *Ledger) Last(ctx context.Context) (t Record, ok bool) {
 // Commit writes this host's takeover to the store. No host may rejoin before that, or it would be listed as
 // missing. The caller must keep the epoch from changing.
 func (l *Ledger) Commit(ctx context.Context) error {
-	var is Record
-	last, err := store.GetJSON(ctx, l.store, keyspace.Takeover, true, &is)
-	if err != nil {
+	// The record may change meanwhile, since this host may still be settling the previous takeover.
+	if _, err := store.Update(ctx, l.store, func() (store.Txn, error) { return l.planCommit(ctx) }); err != nil {
 		return err
-	}
-	st := l.host.State()
-	// If the epochs are equal, an earlier Commit has written the record, and only cluster.json is left to update.
-	if is.Epoch != st.Epoch {
-		if err := l.write(ctx, st, last); err != nil {
-			return err
-		}
 	}
 	return l.host.ChangeState(func(st *statedir.State) { st.Unrecorded, st.TakenOver = false, nil })
 }
 
-// write stores the record of this host's takeover, on the condition last that the previous record is unchanged. All
-// other nodes start as missing. The present nodes and networks are marked as seen, so that a rejoining host cannot
-// bring back one that is deleted later.
-func (l *Ledger) write(ctx context.Context, st statedir.State, last store.Cond) error {
+// planCommit returns the transaction that replaces the previous record with that of this host's takeover. All other
+// nodes start as missing. The present nodes and networks are marked as seen, so that a rejoining host cannot bring back
+// one that is deleted later.
+func (l *Ledger) planCommit(ctx context.Context) (store.Txn, error) {
+	var old Record
+	unchanged, err := store.GetJSON(ctx, l.store, keyspace.Takeover, true, &old)
+	if err != nil {
+		return store.Txn{}, err
+	}
+
+	st := l.host.State()
+	if old.Epoch == st.Epoch {
+		return store.Txn{}, nil // an earlier Commit has written the record, and only cluster.json is left to update
+	}
+
 	t := Record{Epoch: st.Epoch, Node: st.Self.ID, At: time.Now().UTC().Truncate(time.Second)}
 	t.Settling = []node.ID{t.Node} // it may hold addresses that never reached its replica
-	if old, ok := l.Last(ctx); ok {
-		t.Networks, t.Nodes, t.Decided, t.Unaccepted = old.Networks, old.Nodes, old.Decided, old.Unaccepted
-	}
+	t.Networks, t.Nodes, t.Decided, t.Unaccepted = old.Networks, old.Nodes, old.Decided, old.Unaccepted
 
 	nodes, _, err := l.store.Range(ctx, keyspace.NodePrefix, true)
 	if err != nil {
-		return err
+		return store.Txn{}, err
 	}
 
 	for id := range node.DecodeAll(nodes, l.log) {
@@ -104,7 +105,7 @@ func (l *Ledger) write(ctx context.Context, st statedir.State, last store.Cond) 
 	slices.Sort(t.Missing)
 	networks, _, err := l.store.Range(ctx, keyspace.NetworkPrefix, true)
 	if err != nil {
-		return err
+		return store.Txn{}, err
 	}
 
 	for _, p := range networks {
@@ -112,7 +113,7 @@ func (l *Ledger) write(ctx context.Context, st statedir.State, last store.Cond) 
 	}
 
 	t.advance(st.TakenOver) // notes the last revision that this host had of each epoch that it has ended
-	return store.PutJSON(ctx, l.store, []store.Cond{last}, map[string]any{keyspace.Takeover: t, keyspace.Epochs: st.Past})
+	return store.JSONTxn([]store.Cond{unchanged}, map[string]any{keyspace.Takeover: t, keyspace.Epochs: st.Past})
 }
 
 // Accept allows a member of a restored backup to rejoin.
