@@ -21,7 +21,7 @@ type Rule struct {
 	// Manager and Worker check a write by a member with that role.
 	Manager, Worker WriteFunc
 	Read            Visibility
-	// Filter returns the pairs that one worker may see among the keys whose visibility is Filtered, in any order. These
+	// Filter returns the pairs that one worker may see among the keys that it may not read as stored, in any order. These
 	// may include keys of other rules. Filter must be safe for concurrent use. Optional.
 	Filter func(*View) []store.Pair
 	// Reads lists the keys and prefixes that Filter depends on, if those are not all the Filtered ones. Optional.
@@ -55,7 +55,7 @@ type Visibility int
 const (
 	Hidden   Visibility = iota + 1
 	Public              // all workers see it
-	Own                 // the worker whose ID follows the prefix sees it
+	Own                 // the worker whose ID follows the prefix sees it; for other workers a Rule.Filter decides
 	Filtered            // a Rule.Filter decides
 )
 

@@ -282,6 +282,23 @@ func TestWorkerGetsTheFilesOfRoutesOnlyForItsProxy(t *testing.T) {
 	expect(t, "without a proxy", s.seen(view), nil, []string{"for w:", "back soon", record.Key()})
 }
 
+func TestWorkerSeesOnlyTheEdgeLabelOfOtherHosts(t *testing.T) {
+	t.Parallel()
+
+	s := state{}
+	view := append(kinds.Base(), control.Kinds(nil)...).Policy().NewView("w", openSealer{})
+	put(s, node.SpecKey("w"), node.Spec{Labels: map[string]string{"rack": "own-rack", api.LabelEdge: "false"}})
+	put(s, node.SpecKey("serves"), node.Spec{Labels: map[string]string{"rack": "other-rack", api.LabelEdge: "true"}, Availability: "drain"})
+	put(s, node.SpecKey("plain"), node.Spec{Labels: map[string]string{"rack": "other-rack"}})
+
+	seen := s.seen(view)
+	outline := node.SpecKey("serves") + ` {"labels":{"io.minictl.edge":"true"}}`
+	expect(t, "with labels", seen, []string{"own-rack", outline}, []string{"other-rack", "drain", node.SpecKey("plain")})
+	if n := strings.Count(seen, node.SpecKey("w")); n != 1 {
+		t.Errorf("the worker has its own spec %d times", n)
+	}
+}
+
 func TestWorkerSeesOnlyTheLimitsOfPolicies(t *testing.T) {
 	t.Parallel()
 

@@ -65,6 +65,7 @@ func (f *filter) apply(v *authz.View) []store.Pair {
 	out = append(out, f.showRouteFiles(v, n)...)
 	out = append(out, showFiles(v, n)...)
 	out = append(out, showLimits(v)...)
+	out = append(out, showEdgeLabels(v)...)
 
 	self := string(v.Worker)
 	for _, b := range f.bindings.decode(v.Range(object.KeyBinding)) {

@@ -6,6 +6,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/data/authz"
+	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -19,6 +20,23 @@ func RunsProxy(v *authz.View) bool {
 	settings, hasSettings := decodeOptional[object.Edge](v.Range(object.KeyEdge))
 	spec, hasSpec := decodeOptional[node.Spec](v.Range(node.SpecKey(v.Worker)))
 	return hasSettings && hasSpec && settings.Serves(true, spec.Labels)
+}
+
+// showEdgeLabels returns the specs of the other hosts, cut down to the label that gives a worker a proxy. A worker needs it to admit
+// other workers' proxies to the edge network. Its own spec it reads whole.
+func showEdgeLabels(v *authz.View) []store.Pair {
+	var outlines []store.Pair
+	for _, pair := range v.Range(keyspace.SpecPrefix) {
+		var spec node.Spec
+		if v.IsReadableAsStored(pair.Key) || json.Unmarshal(pair.Value, &spec) != nil {
+			continue
+		}
+
+		if value, isLabelled := spec.Labels[api.LabelEdge]; isLabelled {
+			outlines = append(outlines, with(pair, node.Spec{Labels: map[string]string{api.LabelEdge: value}}))
+		}
+	}
+	return outlines
 }
 
 // decodeOptional decodes the value of a key. A missing key yields the zero value.

@@ -37,7 +37,7 @@ func TestEdge(t *testing.T) {
 	replica := of(record("w1", "web.1.runs", "10.0.0.10", as("web-id")))
 
 	w := edgeWorld()
-	check(t, w.facts(), []validationCase{
+	check(t, w, []validationCase{
 		{"a proxy", "edge", proxy, "(proxy)", ""},
 		{"a replica", "edge", replica, "(web.1.runs) serves", ""},
 		{"one told to stop", "edge", of(record("w1", "web.1.stopping", "10.0.0.10", as("web-id"))), "(web.1.stopping)", ""},
@@ -52,7 +52,11 @@ func TestEdge(t *testing.T) {
 		{Node: cluster.Node{ID: "w2", Role: "worker", DataPath: addr("192.0.2.2")}},
 	}
 	barred := func(w world) (from []netip.Addr) {
-		for _, tunnel := range w.facts().barred("m", members) {
+		tunnels := w.facts().barred("m", members)
+		if onWorker := w.factsOnWorker().barred("self", members); !slices.Equal(onWorker, tunnels) {
+			t.Errorf("a worker bars %v, and a manager %v", onWorker, tunnels)
+		}
+		for _, tunnel := range tunnels {
 			if tunnel.VNI == 4 {
 				from = append(from, tunnel.From)
 			}
@@ -67,12 +71,12 @@ func TestEdge(t *testing.T) {
 	put(unlabelled, keyspace.SpecPrefix+"w2", cluster.NodeSpec{})
 	upgrading := unlabelled.facts()
 	upgrading.migrating = true
-	check(t, upgrading, []validationCase{{"a proxy during an upgrade", "edge", proxy, "(proxy)", ""}})
+	checkFacts(t, upgrading, []validationCase{{"a proxy during an upgrade", "edge", proxy, "(proxy)", ""}})
 
 	put(optedOut, keyspace.SpecPrefix+"w2", cluster.NodeSpec{Labels: map[string]string{api.LabelEdge: "false"}})
 	put(managersOnly, object.KeyEdge, object.Edge{EdgeSettings: api.EdgeSettings{ManagersOnly: true}})
 	for _, w := range []world{unlabelled, optedOut, managersOnly} {
-		check(t, w.facts(), []validationCase{
+		check(t, w, []validationCase{
 			{"an unwanted proxy", "edge", proxy, "", "no proxy"},
 			{"a replica without a proxy", "edge", replica, "(web.1.runs) serves", ""},
 		})

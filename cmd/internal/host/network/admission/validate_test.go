@@ -12,9 +12,12 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/keyspace"
+	"github.com/minictl/minictl/cluster/data/kinds"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/edge/certs"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/firewall"
@@ -28,14 +31,22 @@ type world map[string][]byte
 
 func put[T any](w world, key string, value T) { w[key], _ = json.Marshal(value) }
 
-func (w world) facts() *facts {
+func (w world) facts() *facts { return newFacts(w.pairs(), nil) }
+
+// factsOnWorker returns the facts of a worker that has no task, from the part of the store that it may read.
+func (w world) factsOnWorker() *facts {
+	policy := slices.Concat(kinds.Base(), control.Kinds(nil), certs.Kinds()).Policy()
+	return newFacts(policy.NewView("self", nil).ReadablePairs(w.pairs()), nil)
+}
+
+func (w world) pairs() []store.Pair {
 	var pairs []store.Pair
 	for key, value := range w {
 		pairs = append(pairs, store.Pair{Key: key, Value: value})
 	}
 
 	slices.SortFunc(pairs, func(a, b store.Pair) int { return compareKey(a, b.Key) })
-	return newFacts(pairs, nil)
+	return pairs
 }
 
 func overlay(id string, vni uint32, labels map[string]string) catalog.Network {
@@ -156,7 +167,14 @@ type validationCase struct {
 
 func of(records ...cluster.Owned) []cluster.Owned { return records }
 
-func check(t *testing.T, f *facts, cases []validationCase) {
+// check expects the same verdicts from a manager and from a worker.
+func check(t *testing.T, w world, cases []validationCase) {
+	t.Helper()
+	t.Run("on a manager", func(t *testing.T) { checkFacts(t, w.facts(), cases) })
+	t.Run("on a worker", func(t *testing.T) { checkFacts(t, w.factsOnWorker(), cases) })
+}
+
+func checkFacts(t *testing.T, f *facts, cases []validationCase) {
 	t.Helper()
 	for _, c := range cases {
 		published := describe(c.records)
@@ -176,7 +194,7 @@ func check(t *testing.T, f *facts, cases []validationCase) {
 }
 
 func TestAddresses(t *testing.T) {
-	check(t, newWorld().facts(), []validationCase{
+	check(t, newWorld(), []validationCase{
 		{"leased", "open", of(record("w1", "a", "10.0.0.10", six("fd00::10"))), "a", ""},
 		{"a manager's word", "open", of(record("m", "web", "10.0.0.99", serves)), "web serves", ""},
 		{"this host's word", "closed", of(record("self", "a", "10.0.0.99")), "a", ""},
@@ -198,7 +216,7 @@ func TestAddresses(t *testing.T) {
 func TestAddressesAfterATakeover(t *testing.T) {
 	f := newWorld().facts()
 	f.recovering = true
-	check(t, f, []validationCase{
+	checkFacts(t, f, []validationCase{
 		{"nobody's", "open", of(record("w1", "a", "10.0.0.99")), "a", ""},
 		{"another's", "open", of(record("w1", "a", "10.0.0.20")), "", "not leased"},
 		{"used by a manager", "open", of(
@@ -209,7 +227,7 @@ func TestAddressesAfterATakeover(t *testing.T) {
 
 func TestMACs(t *testing.T) {
 	const chosen = "02:00:00:00:00:07"
-	check(t, newWorld().facts(), []validationCase{
+	check(t, newWorld(), []validationCase{
 		{"chosen", "open", of(record("w1", "a", "10.0.0.10", mac(chosen))), "a", ""},
 		{"of its other address", "open", of(record("w1", "a", "10.0.0.10", mac("02:42:0a:00:00:0b"))), "a", ""},
 		{"of another's address", "open", of(record("w1", "a", "10.0.0.10", mac("02:42:0a:00:00:1e"))), "", "MAC"},
@@ -234,7 +252,7 @@ func TestMACs(t *testing.T) {
 
 func TestReplicas(t *testing.T) {
 	task := func(name string, edits ...edit) []cluster.Owned { return of(record("w1", name, "10.0.0.10", edits...)) }
-	check(t, newWorld().facts(), []validationCase{
+	check(t, newWorld(), []validationCase{
 		{"its task", "open", task("web.1.runs", serves), "web.1.runs serves", ""},
 		{"told to stop", "open", task("web.1.stopping", serves), "web.1.stopping", ""},
 		{"ended", "open", task("web.1.ended", serves), "web.1.ended", "no such task"},
@@ -262,7 +280,7 @@ func TestReplicaWithAChosenName(t *testing.T) {
 	put(w, object.KeyTask+"runs", object.Task{ID: "runs", Service: "web-id", Name: "web", Node: "w1", Desired: "running", Spec: spec, Endpoint: vips})
 	put(w, object.KeyStatus+"runs", object.Status{Node: "w1", State: "running", Container: "c10.0.0.10"})
 
-	check(t, w.facts(), []validationCase{
+	check(t, w, []validationCase{
 		{"its task", "open", of(record("w1", "front", "10.0.0.10", serves)), "front serves", ""},
 		{"another container", "open", of(record("w1", "front", "10.0.0.11", serves)), "(c10.0.0.11)", "no such task"},
 		{"another host", "open", of(record("w2", "front", "10.0.0.20")), "(c10.0.0.20)", "belongs to a service"},
@@ -271,7 +289,7 @@ func TestReplicaWithAChosenName(t *testing.T) {
 
 func TestNames(t *testing.T) {
 	own := func(names ...string) []cluster.Owned { return of(record("w1", "a", "10.0.0.10", aliases(names...))) }
-	check(t, newWorld().facts(), []validationCase{
+	check(t, newWorld(), []validationCase{
 		{"of its own", "open", own("b", "web.example"), "a b web.example", ""},
 		{"a service's", "open", own("web", "WWW.", "tasks.web", "web.open-net", "tasks.www.open-net", "b"), "a b", "belongs to a service"},
 		{"that a replica on both networks would get", "open", own("db"), "a", "belongs to a service"},
@@ -288,7 +306,7 @@ func TestNames(t *testing.T) {
 
 func TestPorts(t *testing.T) {
 	host := func(edits ...edit) []cluster.Owned { return of(record("w1", "in", "10.0.0.10", edits...)) }
-	check(t, newWorld().facts(), []validationCase{
+	check(t, newWorld(), []validationCase{
 		{"its task's", "open", host(ports(80, 1)), "in 80:1/1", ""},
 		{"with one that is told to stop", "open", host(ports(80, 2)), "in 80:1/1", ""},
 		{"too many", "open", host(ports(80, 1000)), "in 80:1/1", "more containers"},
@@ -312,7 +330,7 @@ func TestClosedNetworkTakesWhatManagersOrder(t *testing.T) {
 	put(w, object.KeyTask+starting.ID, starting)
 
 	f := w.facts()
-	check(t, f, []validationCase{
+	check(t, w, []validationCase{
 		{"a one-off", "closed", of(record("w2", "shop-db-run-1", "10.0.0.20")), "shop-db-run-1", ""},
 		{"another container", "closed", of(record("w2", "a", "10.0.0.20")), "", "closed"},
 		{"another host's grant", "closed", of(record("w1", "shop-db-run-1", "10.0.0.10")), "", "closed"},
@@ -362,7 +380,7 @@ func TestWorkerCannotPoseAsHub(t *testing.T) {
 
 func TestClosedNetwork(t *testing.T) {
 	f := newWorld().facts()
-	check(t, f, []validationCase{
+	check(t, newWorld(), []validationCase{
 		{"a task", "closed", of(record("w1", "web.1.runs", "10.0.0.10")), "web.1.runs", ""},
 		{"one that drains", "closed", of(record("w1", "web.1.stopping", "10.0.0.10")), "web.1.stopping", ""},
 		{"a manager's container", "closed", of(record("m", "a", "10.0.0.30")), "a", ""},
