@@ -71,6 +71,17 @@ run() {
   fi
 }
 
+# recap STAGE repeats how the output of each failed test begins, since the later stages bury it. gotestsum has written the file.
+recap() {
+  local events=bin/test/$1.json test
+  [ -e "$events" ] || return 0
+  sed -nE 's/.*"Action":"fail",("Package":"[^"]*","Test":"[^"]*"),.*/\1/p' "$events" | while read -r test; do
+    grep -F "\"Action\":\"output\",$test," "$events" | sed -nE '1,20s/.*"Output":"(.*)"\}$/\1/p' | while IFS= read -r line; do
+      printf '%b' "$line"
+    done
+  done
+}
+
 table() {
   local format='%-24s %-15s %7s  %s\n' stage commit seconds
   printf "$format" STAGE 'LAST PASSED AT' SECONDS RESULT
@@ -109,8 +120,14 @@ for stage in "${wanted[@]}"; do
   fi
 done
 
+status=0
+for stage in "${wanted[@]}"; do
+  if [ "$(result "$stage")" != passed ]; then
+    status=1
+    recap "$stage"
+  fi
+done
+
 echo
 table "$@"
-for stage in "${wanted[@]}"; do
-  [ "$(result "$stage")" = passed ] || exit 1
-done
+exit $status

@@ -105,6 +105,21 @@ func TestStagesRepeatOnlyWhatHasNotPassed(t *testing.T) {
 	p.passes(stages, "")
 }
 
+func TestStagesEndWithTheOutputOfFailedTests(t *testing.T) {
+	const events = `{"Action":"output","Package":"p","Test":"TestGood","Output":"all is well\n"}
+{"Action":"output","Package":"p","Test":"TestBad","Output":"    bad_test.go:7: got 1, want 2\n"}
+{"Action":"pass","Package":"p","Test":"TestGood","Elapsed":0}
+{"Action":"fail","Package":"p","Test":"TestBad","Elapsed":0}
+{"Action":"fail","Package":"p","Elapsed":0}`
+	p := newProject(t)
+	p.passes("mkdir bin/test && cat >bin/test/second.json <<'END'\n"+events+"\nEND", "")
+
+	out := p.passes("! testing/stages.sh second third", "second third")
+	if !strings.Contains(out, "== make third\n    bad_test.go:7: got 1, want 2\n\nSTAGE") {
+		t.Errorf("the output is:\n%s", out)
+	}
+}
+
 func TestStagesRepeatAfterAnyChangeOfTheCode(t *testing.T) {
 	p := newProject(t)
 	for _, change := range []string{"true", "echo edit >main.go", "touch untracked.go", "mv untracked.go renamed.go", "rm main.go"} {
