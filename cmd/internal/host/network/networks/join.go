@@ -185,9 +185,16 @@ func (as *Attachments) builtinJoin(
 			return err
 		}
 	}
-	if _, err := d.Join(ctx, n.ForDriver(), e, sb); err != nil {
+
+	// A driver that is interrupted removes the endpoint, even a working one that it was only to check, and a daemon that is
+	// stopping would not bring it back. So a join that has begun runs to its end; it waits only for the kernel.
+	if err := ctx.Err(); err != nil {
 		return err
 	}
+	if _, err := d.Join(context.WithoutCancel(ctx), n.ForDriver(), e, sb); err != nil {
+		return err
+	}
+
 	if a.asked && unused {
 		as.advertise(a, e, sb)
 	}
