@@ -240,6 +240,24 @@ func TestDataPathChanges(t *testing.T) {
 	reach(t, two, 2, true)
 }
 
+// A daemon that is stopping does not come back to a tunnel that it has left without its entries.
+func TestStopDuringAChangeKeepsTraffic(t *testing.T) {
+	t.Parallel()
+	a, b := nodes(t)
+	w := testNetwork(0)
+	one := a.join(t, w, 2, "one")
+	b.join(t, w, 3, "two")
+	a.peers(t, w, b, 3)
+	b.peers(t, w, a, 2)
+
+	stopping, stop := context.WithCancel(t.Context())
+	stop()
+	for _, n := range []*node{a, b} {
+		n.Do(t, func() error { return n.driver.SetDataPath(stopping, netdriver.DataPath{Addr: n.Addr, Port: 4790, MTU: 1400}) })
+	}
+	reach(t, one, 3, true)
+}
+
 // TestRestartKeepsTraffic calls the driver in the order a careless daemon might: what works must go on working before
 // data path and peers are stated.
 func TestRestartKeepsTraffic(t *testing.T) {

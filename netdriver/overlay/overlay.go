@@ -193,7 +193,7 @@ func (d *Driver) join(ctx context.Context, nw *network, id netdriver.EndpointID)
 	// Update the entries first. With a stale entry for this address, vxlan0 would also answer for it, and br0 would
 	// learn the wrong port.
 	if !ready {
-		_, err = d.syncTables(ctx, c, nw)
+		_, err = d.syncTables(c, nw)
 	}
 	if err == nil {
 		err = nw.attach(ctx, c, want, id)
@@ -210,11 +210,11 @@ func (d *Driver) join(ctx context.Context, nw *network, id netdriver.EndpointID)
 	}
 
 	delete(nw.endpoints, id)
-	return 0, errors.Join(err, d.detach(context.WithoutCancel(ctx), c, nw, id))
+	return 0, errors.Join(err, d.detach(c, nw, id))
 }
 
 // detach removes the port of an endpoint that nw no longer has.
-func (d *Driver) detach(ctx context.Context, c *nl.Conn, nw *network, id netdriver.EndpointID) error {
+func (d *Driver) detach(c *nl.Conn, nw *network, id netdriver.EndpointID) error {
 	delete(nw.seen.inherited, id)
 	detached := errors.Join(nw.disconnectGateway(c, id), sandbox.Detach(c, id))
 	if detached != nil {
@@ -222,13 +222,13 @@ func (d *Driver) detach(ctx context.Context, c *nl.Conn, nw *network, id netdriv
 	}
 
 	isolated := nw.updateAllowed(c) // first, because the entries may lead the address to its next holder
-	_, err := d.syncTables(ctx, c, nw)
+	_, err := d.syncTables(c, nw)
 
 	return errors.Join(detached, isolated, err)
 }
 
 // Leave detaches the endpoint. If a remote endpoint has taken over its address, Leave writes that peer's entries.
-func (d *Driver) Leave(ctx context.Context, n netdriver.Network, e netdriver.Endpoint) error {
+func (d *Driver) Leave(_ context.Context, n netdriver.Network, e netdriver.Endpoint) error {
 	nw := d.acquire(n.ID)
 	defer nw.mu.Unlock()
 
@@ -239,7 +239,7 @@ func (d *Driver) Leave(ctx context.Context, n netdriver.Network, e netdriver.End
 	}
 	if err == nil {
 		defer c.Close()
-		err = d.detach(ctx, c, nw, e.ID)
+		err = d.detach(c, nw, e.ID)
 	}
 	if err != nil {
 		return fmt.Errorf("leave network %s: %w", n.Name, err)
@@ -249,7 +249,7 @@ func (d *Driver) Leave(ctx context.Context, n netdriver.Network, e netdriver.End
 
 // SetPeers replaces the network's remote endpoints. If the network is absent from this host, the list is stored for a
 // later Join.
-func (d *Driver) SetPeers(ctx context.Context, id netdriver.NetworkID, peers []netdriver.Peer) error {
+func (d *Driver) SetPeers(_ context.Context, id netdriver.NetworkID, peers []netdriver.Peer) error {
 	if len(peers) == 0 && !d.known(id) && !sandbox.Exists(d.file(id)) {
 		return nil // nothing to keep and nothing to remove
 	}
@@ -267,7 +267,7 @@ func (d *Driver) SetPeers(ctx context.Context, id netdriver.NetworkID, peers []n
 	}
 	defer c.Close()
 
-	if _, err := d.syncTables(ctx, c, nw); err != nil {
+	if _, err := d.syncTables(c, nw); err != nil {
 		return fmt.Errorf("set peers: %w", err)
 	}
 	return nil

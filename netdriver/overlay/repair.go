@@ -58,7 +58,7 @@ func (d *Driver) repair(ctx context.Context, id netdriver.NetworkID, drift map[s
 	defer c.Close()
 
 	nw.seen.expire() // makes syncTables compare with the kernel's entries instead of the cached ones
-	todo, err := d.syncTables(ctx, c, nw)
+	todo, err := d.syncTables(c, nw)
 	drift["fdb"] += len(todo.setFDB) + len(todo.deleteFDB)
 	drift["neighbour"] += len(todo.setNeighbours) + len(todo.deleteNeighbours)
 

@@ -25,6 +25,8 @@ const (
 
 // ensure sets up a network and reattaches its known endpoints, which updates their MTU.
 func (d *Driver) ensure(ctx context.Context, nw *network) error {
+	ctx = context.WithoutCancel(ctx) // an interruption would leave the containers cut off while the daemon is stopped
+
 	want, err := d.deviceSpec(nw)
 	if err != nil {
 		return err
@@ -39,7 +41,7 @@ func (d *Driver) ensure(ctx context.Context, nw *network) error {
 	nw.seen.expire()
 	// With the cache expired, syncTables reads the tunnel's FDB and neighbour entries from the kernel and corrects
 	// them.
-	_, err = d.syncTables(ctx, c, nw)
+	_, err = d.syncTables(c, nw)
 
 	errs := []error{err}
 	for _, id := range slices.Sorted(maps.Keys(nw.endpoints)) {

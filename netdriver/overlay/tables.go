@@ -3,7 +3,6 @@ package overlay
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"errors"
 	"net/netip"
 	"slices"
@@ -161,7 +160,7 @@ func observe(c *nl.Conn, tunnel nl.Link, known map[netdriver.EndpointID]localEnd
 }
 
 // syncTables updates the entries of the tunnel device, if there is one. It continues after errors, and returns the changes.
-func (d *Driver) syncTables(ctx context.Context, c *nl.Conn, nw *network) (todo plan, err error) {
+func (d *Driver) syncTables(c *nl.Conn, nw *network) (todo plan, err error) {
 	// The fast path, a BPF bypass of the tunnel device, has its own copy of the FDB. An earlier daemon's fast path must
 	// be detached before the entries change, and ours must be updated afterwards.
 	if err := nw.clearFastPath(c); err != nil {
@@ -190,7 +189,7 @@ func (d *Driver) syncTables(ctx context.Context, c *nl.Conn, nw *network) (todo 
 
 	todo = diff(want, nw.seen.tables)
 	nw.seen.tables = want
-	if err = apply(ctx, c, tunnel, todo); err != nil {
+	if err = apply(c, tunnel, todo); err != nil {
 		nw.seen.expire()
 		return todo, err
 	}
@@ -211,20 +210,18 @@ func (nw *network) localAddresses() (local []netip.Addr) {
 }
 
 // apply carries out a plan. An FDB entry is added before, and deleted after, the neighbour entries that rely on it.
-func apply(ctx context.Context, c *nl.Conn, tunnel nl.Link, p plan) error {
+func apply(c *nl.Conn, tunnel nl.Link, p plan) error {
 	var errs []error
 	each := func(list []nl.Entry, do func(int, nl.Entry) error) {
 		for _, r := range list {
-			if ctx.Err() == nil {
-				errs = append(errs, do(tunnel.Index, r))
-			}
+			errs = append(errs, do(tunnel.Index, r))
 		}
 	}
 	each(p.deleteNeighbours, c.DeleteNeighbour)
 	each(p.deleteFDB, c.DeleteFDB)
 	each(p.setFDB, c.SetFDB)
 	each(p.setNeighbours, c.SetNeighbour)
-	return errors.Join(append(errs, ctx.Err())...)
+	return errors.Join(errs...)
 }
 
 // changedMACs records the entries' MACs and returns those that need announcing (by gratuitous ARP or its IPv6
