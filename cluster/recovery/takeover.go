@@ -185,7 +185,7 @@ func (r *Recovery) takeOver(ctx context.Context) error {
 	if err := r.cfg.Ledger.Commit(ctx); err != nil {
 		r.env.Ops.Go(r.cfg.Partitions.RetryRecordTakeover)
 		return fmt.Errorf("this host has taken the cluster over, but the others cannot rejoin until that is in the store. "+
-			"The daemon keeps trying: watch `minictl cluster status`: %w", err)
+			"The daemon keeps trying, and logs each failure: %w", err)
 	}
 	return nil
 }
