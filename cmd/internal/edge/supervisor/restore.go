@@ -40,7 +40,8 @@ func isClosed(signal <-chan struct{}) bool {
 // adopt connects to a proxy of the previous daemon, and gets the listening sockets back from it. token names the
 // proxy's runtime directory.
 func (s *Supervisor) adopt(ctx context.Context, token string) error {
-	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
+	// A proxy must not pass for dead only because this daemon has been told to stop.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), responseTimeout)
 	defer cancel()
 
 	// If this file is missing, so is the control socket, and dial reports the error.

@@ -61,7 +61,10 @@ func newHost(t *testing.T) *host {
 }
 
 // boot starts a daemon that carries a version of the proxy.
-func (h *host) boot(version string) {
+func (h *host) boot(version string) { h.bootUntil(h.t.Context(), version) }
+
+// bootUntil is like boot, for a daemon that is told to stop when ctx ends.
+func (h *host) bootUntil(ctx context.Context, version string) {
 	h.supervisor = New(Config{
 		Log: slog.New(slog.DiscardHandler), DataRoot: h.dir, ExecRoot: h.dir, Store: h.store, Settled: h.settled, Removed: h.removed.Load,
 		Self: func() cluster.Node { return cluster.Node{ID: "self", Name: "host1"} },
@@ -81,7 +84,7 @@ func (h *host) boot(version string) {
 		OnPortsChanged:      func([]uint16) {},
 	})
 
-	ctx, cancel := context.WithCancel(h.t.Context())
+	ctx, cancel := context.WithCancel(ctx)
 	h.supervisor.Restore(ctx)
 	h.supervisor.Restored()
 
@@ -234,6 +237,24 @@ func TestRestartsAndUpgrades(t *testing.T) {
 
 	h.ContainerRemove(t.Context(), second.ID, true, false)
 	h.awaitProxy()
+}
+
+func TestStopDuringTheStartKeepsTheProxy(t *testing.T) {
+	h := newHost(t)
+	h.route("web", "http://a.test:80")
+	h.boot("v1")
+	first := h.awaitProxy()
+	h.stop()
+
+	stopping, stop := context.WithCancel(t.Context())
+	stop()
+	h.bootUntil(stopping, "v1")
+	h.stop()
+
+	h.boot("v1")
+	if h.awaitProxy() != first {
+		t.Error("the proxy was replaced")
+	}
 }
 
 func TestAnUnsettledDaemonLeavesTheProxyAlone(t *testing.T) {
