@@ -37,8 +37,13 @@ func Main(ctx context.Context, args []string, s Streams, daemon ...*cobra.Comman
 	root := newRoot(c, s.Services, daemon...)
 	root.SetArgs(args)
 	c.Daemon.Batch = len(args) > 0 && strings.HasPrefix(args[0], cobra.ShellCompRequestCmd)
-	ctx, stop := withSignals(protocolguard.WithGuard(ctx, c.Guard))
-	defer stop()
+	ctx = protocolguard.WithGuard(ctx, c.Guard)
+	if !ownsSignals(root, args) {
+		var stop func()
+		ctx, stop = withSignals(ctx)
+		defer stop()
+	}
+
 	cmd, err := root.ExecuteContextC(ctx)
 	if errdefs.IsNotFound(err) { // a daemon of another protocol may lack the route
 		c.WarnOfOtherProtocol(ctx)
@@ -51,6 +56,13 @@ func Main(ctx context.Context, args []string, s Streams, daemon ...*cobra.Comman
 		explain = apierror.Sentence
 	}
 	return exitCode(ctx, c, explain, err)
+}
+
+// ownsSignals reports whether args name a command with the annotation [console.OwnsSignals].
+func ownsSignals(root *cobra.Command, args []string) bool {
+	cmd, _, _ := root.Find(args) // executing the command reports the error
+	_, owns := cmd.Annotations[console.OwnsSignals]
+	return owns
 }
 
 // topCommand returns the child of the root that cmd is, or is below.

@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -55,7 +54,7 @@ as a reboot would, and exits.`,
   minictl daemon --cleanup --purge`,
 		Args: cobra.NoArgs,
 
-		Annotations:           map[string]string{console.TakesArguments: ""},
+		Annotations:           map[string]string{console.TakesArguments: "", console.OwnsSignals: ""},
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := refuseClientFlags(cmd.Root().Flags()); err != nil {
@@ -93,7 +92,7 @@ as a reboot would, and exits.`,
 			setLevel(level, cfg)
 
 			// Signals are handled here, so that a regular shutdown is not reported as an error.
-			ctx, stop := signal.NotifyContext(context.WithoutCancel(cmd.Context()), syscall.SIGTERM, syscall.SIGINT)
+			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
 			defer stop()
 
 			if clean.wanted || halts {

@@ -18,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/server"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/edge/certs"
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/config"
@@ -56,7 +57,8 @@ network interfaces or the firewall.
 run minictl cluster leave on its machine.`,
 		Example: `  minictl witness --join 192.168.66.11 --token MCTL1-...
   minictl witness`,
-		Args: cobra.NoArgs,
+		Args:        cobra.NoArgs,
+		Annotations: map[string]string{console.OwnsSignals: ""},
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -76,7 +78,8 @@ run minictl cluster leave on its machine.`,
 
 			level := new(slog.LevelVar)
 			setLevel(level, cfg)
-			ctx, stop := signal.NotifyContext(context.WithoutCancel(cmd.Context()), syscall.SIGTERM, syscall.SIGINT, syscall.SIGPWR) // see halt
+			signal.Ignore(syscall.SIGHUP)                                                                     // it makes a daemon reload its settings, and must not end a witness
+			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT, syscall.SIGPWR) // see halt
 			defer stop()
 			return orClustersRelease(cfg, runWitness(ctx, cfg, join, logger(cfg, level)))
 		},

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/embedded/startgc"
 )
 
@@ -61,6 +62,7 @@ func command(use, short string, exec func() error) *cobra.Command {
 		Use:                use,
 		Short:              short,
 		DisableFlagParsing: true,
+		Annotations:        map[string]string{console.OwnsSignals: ""},
 		RunE:               func(*cobra.Command, []string) error { return exec() },
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
 			_ = exec() // shell completion cannot show an error
