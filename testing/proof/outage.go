@@ -1,18 +1,21 @@
 package main
 
-import "context"
+import (
+	"context"
+	"errors"
+)
 
 // The operations in this file are outages that last until the visitor has judged them. The step's faults come afterwards, so that
 // their messages cannot stand in for a missing one.
 
 func (w *world) breakSite(ctx context.Context, s step) {
 	w.must(w.seen.visitor.BreakSite(ctx))
-	w.disturb(ctx, s, func() error { return nil })
+	w.disturbAfterRecovery(ctx, s)
 }
 
 func (w *world) freezeSite(ctx context.Context, s step) {
 	w.must(w.seen.visitor.FreezeSite(ctx))
-	w.disturb(ctx, s, func() error { return nil })
+	w.disturbAfterRecovery(ctx, s)
 }
 
 func (w *world) dataOff(ctx context.Context, s step) { w.switchOff(ctx, s, w.data) }
@@ -38,5 +41,17 @@ func (w *world) switchOff(ctx context.Context, s step, hosts ...*host) {
 	for _, h := range hosts {
 		w.boot(h)
 	}
+	w.disturbAfterRecovery(ctx, s)
+}
+
+// disturbAfterRecovery injects the step's faults once every visit succeeds again. Otherwise a fault could prolong the outage, and a
+// status that had rightly turned green in between would count against the cluster.
+func (w *world) disturbAfterRecovery(ctx context.Context, s step) {
+	w.insist(ctx, func() error {
+		if w.seen.visitor.IsFailing() {
+			return errors.New("visits still fail after the outage")
+		}
+		return nil
+	})
 	w.disturb(ctx, s, func() error { return nil })
 }

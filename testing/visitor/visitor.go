@@ -120,7 +120,8 @@ func (v *Visitor) History() outage.History {
 	return v.history
 }
 
-func (v *Visitor) isFailing() bool {
+// IsFailing reports whether the latest visit of any target has failed.
+func (v *Visitor) IsFailing() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return len(v.failing) > 0
@@ -166,7 +167,7 @@ func (v *Visitor) visitSite(ctx context.Context, via *lab.Host) {
 // watchStatus asks a host only while visits fail, so that a healthy cluster is left alone as it is at night.
 func (v *Visitor) watchStatus(ctx context.Context, h *lab.Host) {
 	for range wait.Every(ctx, statusInterval) {
-		if !v.isFailing() {
+		if !v.IsFailing() {
 			continue
 		}
 
