@@ -253,7 +253,9 @@ func TestStopDuringAChangeKeepsTraffic(t *testing.T) {
 	stopping, stop := context.WithCancel(t.Context())
 	stop()
 	for _, n := range []*node{a, b} {
-		n.Do(t, func() error { return n.driver.SetDataPath(stopping, netdriver.DataPath{Addr: n.Addr, Port: 4790, MTU: 1400}) })
+		n.Do(t, func() error {
+			return n.driver.SetDataPath(stopping, netdriver.DataPath{Addr: n.Addr, Port: 4790, MTU: 1400})
+		})
 	}
 	reach(t, one, 3, true)
 }
