@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/minictl/minictl/testing/proof/history"
@@ -87,11 +88,28 @@ func (w *world) restoreCopy(ctx context.Context, s step, c volumeCopy, flags ...
 
 // disturbRestore is disturb for a command that goes back to a copy.
 func (w *world) disturbRestore(ctx context.Context, s step, c volumeCopy, restore func() error) {
+	isRepeat := false
 	w.disturb(ctx, s, func() error {
+		if isRepeat {
+			if err := w.seesDataHostUp(ctx, s); err != nil {
+				return err
+			}
+		}
+		isRepeat = true
+
 		defer func() { w.restored = time.Now() }() // the faults may last longer, and excuse no row
 		return restore()
 	})
 	w.recordRestore(c)
+}
+
+// seesDataHostUp returns an error while the operator's host takes the data's host for down, so that a restore would go to another.
+func (w *world) seesDataHostUp(ctx context.Context, s step) error {
+	state, err := w.hosts[s.host].output(ctx, "", "node", "inspect", "-f", "{{.Status.State}}", w.data.Name())
+	if state = strings.TrimSpace(state); err == nil && state != "ready" {
+		return fmt.Errorf("%s is %s", w.data.Name(), state)
+	}
+	return err
 }
 
 func (w *world) recordRestore(c volumeCopy) {
