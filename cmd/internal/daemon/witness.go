@@ -78,7 +78,9 @@ run minictl cluster leave on its machine.`,
 
 			level := new(slog.LevelVar)
 			setLevel(level, cfg)
-			signal.Ignore(syscall.SIGHUP)                                                                     // it makes a daemon reload its settings, and must not end a witness
+
+			// SIGHUP has a daemon reload its settings, and must not end a witness.
+			signal.Ignore(syscall.SIGHUP)
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT, syscall.SIGPWR) // see halt
 			defer stop()
 			return orClustersRelease(cfg, runWitness(ctx, cfg, join, logger(cfg, level)))
