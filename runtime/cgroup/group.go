@@ -162,8 +162,14 @@ func (g Group) setMemoryV1(limit int64) error {
 
 // writeMemoryV1 keeps the limit on memory at or below that on memory and swap together, as the kernel demands.
 func (g Group) writeMemoryV1(limit int64) error {
+	// The kernel checks the limit with swap first, but newer ones do not count its hits. One page more lets the other limit be hit.
+	limitWithSwap := limit
+	if limit > 0 {
+		limitWithSwap += int64(os.Getpagesize())
+	}
+
 	memory := func() error { return g.set("memory.limit_in_bytes", limit, "-1") }
-	withSwap := func() error { return ignoreMissing(g.set("memory.memsw.limit_in_bytes", limit, "-1")) }
+	withSwap := func() error { return ignoreMissing(g.set("memory.memsw.limit_in_bytes", limitWithSwap, "-1")) }
 	first, second := memory, withSwap
 	if limit == 0 || limit > g.number("memory.limit_in_bytes") {
 		first, second = withSwap, memory

@@ -1,6 +1,8 @@
 package e2e
 
 import (
+	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -36,8 +38,8 @@ func TestStackLimitSparesNeighbours(t *testing.T) {
 
 	wantMatch(t, "the answer", acme.run(h, 0, "minictl stack limit acme --memory 96m --cpus 0.8 --pids 100"),
 		`is limited to 96MiB of memory, 0.8 CPUs, 100 processes on each host`)
-	wantStackCgroup(t, h, "memory.memsw.limit_in_bytes cpu.cfs_quota_us pids.max", "memory.max memory.swap.max cpu.max pids.max",
-		byCgroup("100663296 80000 100", "100663296 0 80000 100000 100"))
+	wantStackCgroup(t, h, "memory.limit_in_bytes memory.memsw.limit_in_bytes cpu.cfs_quota_us pids.max", "memory.max memory.swap.max cpu.max pids.max",
+		byCgroup(fmt.Sprint("100663296 ", 100663296+os.Getpagesize(), " 80000 100"), "100663296 0 80000 100000 100"))
 
 	// dd keeps its buffer for as long as nobody reads the pipe.
 	const fill = "dd if=/dev/zero bs=60M | { head -c1 >/dev/null; touch /full; sleep inf; }"
