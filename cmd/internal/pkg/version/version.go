@@ -16,7 +16,7 @@ import (
 )
 
 // Number is the latest release. Raise it in the commit that makes the next one.
-const Number = "0.4.0"
+const Number = "0.5.0"
 
 const (
 	timeLayout = "20060102150405"
