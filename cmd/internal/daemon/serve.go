@@ -74,7 +74,10 @@ func (d *daemon) serve(ctx context.Context) error {
 	})
 
 	if figures != nil {
-		g.Go(func() error { return counts.Run(gctx, containersOf(h)) })
+		g.Go(func() error {
+			counts.Run(gctx, containersOf(h))
+			return nil
+		})
 	}
 
 	g.Go(func() error {
@@ -145,7 +148,10 @@ func (d *daemon) runSettled(ctx context.Context, g *errgroup.Group, o *overview.
 		d.fillBallast(ctx)
 		return nil
 	})
-	g.Go(func() error { return d.oneOffs.host.Run(ctx) })
+	g.Go(func() error {
+		d.oneOffs.host.Run(ctx)
+		return nil
+	})
 	g.Go(func() error { return d.limits.Follow(ctx) })
 	g.Go(func() error { return d.keepSpareImages(ctx) })
 	g.Go(func() error { return partitionMerger.Run(ctx) })

@@ -75,7 +75,7 @@ type Containers interface {
 	// ContainerEnd reports whether a container was told to stop, and whether its host went down while it ran.
 	ContainerEnd(id string) (stopped, interrupted bool)
 	ContainerRemove(ctx context.Context, ref string, force, volumes bool) error
-	Events(ctx context.Context, since, until string, f api.Filters) (<-chan events.Message, error)
+	FollowEvents(ctx context.Context, f api.Filters) <-chan events.Message
 }
 
 // Images is the part of this host's image store that the supervisor uses.

@@ -137,7 +137,7 @@ func (m *machine) ContainerRemove(_ context.Context, id string, _, _ bool) error
 	return nil
 }
 
-func (m *machine) Events(ctx context.Context, _, _ string, _ api.Filters) (<-chan events.Message, error) {
+func (m *machine) FollowEvents(ctx context.Context, _ api.Filters) <-chan events.Message {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
@@ -151,7 +151,7 @@ func (m *machine) Events(ctx context.Context, _, _ string, _ api.Filters) (<-cha
 			m.events = nil
 		}
 	})
-	return out, nil
+	return out
 }
 
 func (m *machine) ImageInspect(_ context.Context, ref string) (r image.InspectResponse, _ error) {

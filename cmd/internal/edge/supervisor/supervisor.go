@@ -17,7 +17,6 @@ package supervisor
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"sync/atomic"
 
@@ -95,13 +94,10 @@ func (s *Supervisor) Run(ctx context.Context) error {
 		}
 	}
 
-	containerEvents, err := s.cfg.Containers.Events(ctx, "", "", filters.Set{
+	containerEvents := s.cfg.Containers.FollowEvents(ctx, filters.Set{
 		"type":  {string(events.ContainerEventType): true},
 		"label": {api.LabelEdgeProxy: true},
 	})
-	if err != nil {
-		return fmt.Errorf("follow the proxy's container: %w", err)
-	}
 
 	var loops sync.WaitGroup
 	loops.Go(func() {

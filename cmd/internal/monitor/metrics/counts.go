@@ -68,20 +68,15 @@ func (c *Counts) Collect(out chan<- prometheus.Metric) {
 
 // Source provides the daemon's events and the state of its containers.
 type Source interface {
-	Events(ctx context.Context, since, until string, f api.Filters) (<-chan events.Message, error)
+	FollowEvents(ctx context.Context, f api.Filters) <-chan events.Message
 	ContainerInspect(ctx context.Context, ref string, size bool) (container.InspectResponse, error)
 }
 
-// Run counts until ctx exits.
-func (c *Counts) Run(ctx context.Context, from Source) error {
-	happened, err := from.Events(ctx, "", "", nil)
-	if err != nil {
-		return err
-	}
-	for m := range happened {
+// Run counts until ctx ends.
+func (c *Counts) Run(ctx context.Context, from Source) {
+	for m := range from.FollowEvents(ctx, nil) {
 		c.count(ctx, from, m)
 	}
-	return nil
 }
 
 func (c *Counts) count(ctx context.Context, from Source, m events.Message) {

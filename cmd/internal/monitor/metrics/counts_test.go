@@ -14,8 +14,8 @@ import (
 // restartCount is an engine whose containers have that RestartCount.
 type restartCount int
 
-func (restartCount) Events(context.Context, string, string, api.Filters) (<-chan events.Message, error) {
-	return nil, nil
+func (restartCount) FollowEvents(context.Context, api.Filters) <-chan events.Message {
+	return nil
 }
 
 func (n restartCount) ContainerInspect(context.Context, string, bool) (container.InspectResponse, error) {

@@ -38,8 +38,8 @@ func (daemon) Metrics() []api.Metric {
 	}
 }
 
-func (d daemon) Events(context.Context, string, string, api.Filters) (<-chan events.Message, error) {
-	return d.events, nil
+func (d daemon) FollowEvents(context.Context, api.Filters) <-chan events.Message {
+	return d.events
 }
 
 func (daemon) ContainerInspect(_ context.Context, ref string, _ bool) (container.InspectResponse, error) {
@@ -82,9 +82,7 @@ func scrapeAs(t *testing.T, worker bool) string {
 	close(d.events)
 
 	counts := NewCounts(d)
-	if err := counts.Run(t.Context(), d); err != nil {
-		t.Fatal(err)
-	}
+	counts.Run(t.Context(), d)
 
 	three := uint64(3)
 	path := api.Path{Encrypted: true, Relay: "host3", RoundTrip: 25 * time.Millisecond, Loss: 0.02}

@@ -49,7 +49,7 @@ type Containers interface {
 	ContainerEnd(id string) (stopped, interrupted bool)
 	ContainerRename(ctx context.Context, ref, name string) error
 	ContainerRemove(ctx context.Context, ref string, force, volumes bool) error
-	Events(ctx context.Context, since, until string, f api.Filters) (<-chan events.Message, error)
+	FollowEvents(ctx context.Context, f api.Filters) <-chan events.Message
 }
 
 // Crashes is the part of the engine that explains a container's end, and starts the container again.
@@ -182,10 +182,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	containerEvents, err := a.cfg.Containers.Events(ctx, "", "", filters.Set{"type": {string(events.ContainerEventType): true}})
-	if err != nil {
-		return fmt.Errorf("follow containers: %w", err)
-	}
+	containerEvents := a.cfg.Containers.FollowEvents(ctx, filters.Set{"type": {string(events.ContainerEventType): true}})
 
 	found, err := a.containers(ctx)
 	if err != nil {

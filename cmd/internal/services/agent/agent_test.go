@@ -213,12 +213,12 @@ func (h *host) ContainerRemove(_ context.Context, ref string, _, volumes bool) e
 	return nil
 }
 
-func (h *host) Events(ctx context.Context, _, _ string, _ api.Filters) (<-chan events.Message, error) {
+func (h *host) FollowEvents(ctx context.Context, _ api.Filters) <-chan events.Message {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	l := make(chan events.Message, 100)
 	h.listeners = append(h.listeners, l)
-	return l, nil
+	return l
 }
 
 func (h *host) ImageInspect(context.Context, string) (image.InspectResponse, error) {

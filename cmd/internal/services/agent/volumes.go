@@ -44,10 +44,7 @@ func CheckVolumes(volumes Volumes, t *object.Task) error {
 // followVolumes keeps the store's report of this host's volumes true. It compares periodically, because a join, a takeover
 // and a restore replace the store.
 func (a *Agent) followVolumes(ctx context.Context) {
-	volumeEvents, err := a.cfg.Containers.Events(ctx, "", "", filters.Set{"type": {string(events.VolumeEventType): true}})
-	if err != nil {
-		return // ctx is over
-	}
+	volumeEvents := a.cfg.Containers.FollowEvents(ctx, filters.Set{"type": {string(events.VolumeEventType): true}})
 
 	tick := time.NewTicker(compareEvery)
 	defer tick.Stop()

@@ -45,7 +45,7 @@ type Images interface {
 
 // Events is this host's stream of Docker events.
 type Events interface {
-	Events(ctx context.Context, since, until string, want filters.Set) (<-chan events.Message, error)
+	FollowEvents(ctx context.Context, want filters.Set) <-chan events.Message
 	Publish(m events.Message)
 }
 

@@ -163,10 +163,10 @@ func (w *world) Send(context.Context, cluster.NodeID, rpc.Request) (io.ReadClose
 
 func (*world) Publish(events.Message) {}
 
-func (*world) Events(ctx context.Context, _, _ string, _ filters.Set) (<-chan events.Message, error) {
+func (*world) FollowEvents(ctx context.Context, _ filters.Set) <-chan events.Message {
 	feed := make(chan events.Message)
 	context.AfterFunc(ctx, func() { close(feed) })
-	return feed, nil
+	return feed
 }
 
 type host cluster.Node

@@ -82,21 +82,13 @@ func (c *Collector) watchEvents(ctx context.Context) {
 		"event": {"pull": true, "tag": true, "destroy": true},
 	}
 
-	// A subscription that falls behind is closed, and has to be made again.
-	for ctx.Err() == nil {
-		messages, err := c.cfg.Events.Events(ctx, "", "", filter)
-		if err != nil {
-			c.cfg.Log.Error("the images of stacks may stay longer than needed", "err", err)
-			return
-		}
-
-		c.changed.Send() // for the events that were missed before this subscription
-		for message := range messages {
-			if message.Type == events.ContainerEventType {
-				c.userEnded.Send()
-			} else {
-				c.changed.Send()
-			}
+	messages := c.cfg.Events.FollowEvents(ctx, filter)
+	c.changed.Send() // for the events before this subscription
+	for message := range messages {
+		if message.Type == events.ContainerEventType {
+			c.userEnded.Send()
+		} else {
+			c.changed.Send()
 		}
 	}
 }

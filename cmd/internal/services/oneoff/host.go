@@ -3,7 +3,6 @@ package oneoff
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -27,7 +26,7 @@ type Containers interface {
 	ContainerInspect(ctx context.Context, ref string, size bool) (container.InspectResponse, error)
 	ContainerStop(ctx context.Context, ref string, signal string, timeout *int) error
 	ContainerRemove(ctx context.Context, ref string, force, volumes bool) error
-	Events(ctx context.Context, since, until string, f api.Filters) (<-chan events.Message, error)
+	FollowEvents(ctx context.Context, f api.Filters) <-chan events.Message
 }
 
 // Host creates the one-offs that managers send, and clears up after them.
@@ -107,13 +106,10 @@ func (h *Host) end(ctx context.Context, id string) (struct{}, error) {
 const sweepEvery = time.Minute
 
 // Run removes a one-off's secrets, configs and grant with its container, until ctx ends.
-func (h *Host) Run(ctx context.Context) error {
-	removed, err := h.Containers.Events(ctx, "", "", filters.Set{
+func (h *Host) Run(ctx context.Context) {
+	removed := h.Containers.FollowEvents(ctx, filters.Set{
 		"type": {string(events.ContainerEventType): true}, "event": {string(events.ActionDestroy): true}, "label": {label: true},
 	})
-	if err != nil {
-		return fmt.Errorf("follow one-off containers: %w", err)
-	}
 
 	tick := time.NewTicker(sweepEvery)
 	defer tick.Stop()
@@ -122,14 +118,14 @@ func (h *Host) Run(ctx context.Context) error {
 		select {
 		case m, open := <-removed:
 			if !open {
-				return nil
+				return
 			}
 			h.removeFiles(m.Actor.Attributes[label])
 			h.dropGrant(ctx, m.Actor.Attributes[label])
 		case <-tick.C:
 			unstarted = h.sweep(ctx, unstarted)
 		case <-ctx.Done():
-			return nil
+			return
 		}
 	}
 }

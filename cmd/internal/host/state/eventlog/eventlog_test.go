@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/moby/moby/api/types/events"
@@ -86,8 +87,8 @@ func TestPastEvents(t *testing.T) {
 		{time.Time{}, at(1), []string{"0", "1"}},
 		{at(9), time.Time{}, nil},
 	} {
-		past, l := b.subscribe(tt.since, tt.until)
-		b.unsubscribe(l)
+		past, s := b.subscribe(tt.since, tt.until, maxBacklog)
+		b.unsubscribe(s)
 		var got []string
 		for _, m := range past {
 			got = append(got, string(m.Action))
@@ -98,50 +99,49 @@ func TestPastEvents(t *testing.T) {
 	}
 }
 
-// TestListenersThatSleep: who does not read is cut off, and others go on.
-func TestListenersThatSleep(t *testing.T) {
-	f := New()
-	asleep, err := f.Listen("", "", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+func TestOnlyAClientThatDoesNotReadIsCutOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const published = 3 * maxBacklog
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
 
-	awake, err := f.Listen("", "", filters.Set{"event": {"last": true}})
-	if err != nil {
-		t.Fatal(err)
-	}
+		f := New()
+		sleepingClient := must(f.Events(ctx, "", "", nil))
+		readingClient := must(f.Events(ctx, "", "", nil))
+		busyLoop := f.FollowEvents(ctx, nil)
+		for i := range published {
+			f.Publish(events.Message{Action: events.Action(fmt.Sprint(i))})
+			if _, open := <-readingClient; !open {
+				t.Fatalf("a client that reads was cut off after %d events", i)
+			}
+			synctest.Wait()
+		}
 
-	got := make(chan events.Message)
-	ended := make(chan struct{})
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
+		received := 0
+		for range sleepingClient { // ends, though ctx has not
+			received++
+		}
+		if want := 1 + maxBacklog; received != want { // the first was already on its way
+			t.Errorf("handed %d events to a client that slept, want %d", received, want)
+		}
 
-	go func() {
-		defer close(ended)
-		awake(ctx, got)
-	}()
+		for i := range published {
+			if m := <-busyLoop; string(m.Action) != fmt.Sprint(i) {
+				t.Fatalf("the daemon's own loop got %q as event %d", m.Action, i)
+			}
+		}
 
-	for range maxBacklog + 1 {
-		f.Publish(events.Message{Action: "last"})
-		<-got
-	}
-
-	all := make(chan events.Message, 2*maxBacklog)
-	asleep(ctx, all) // returns, though ctx has not ended
-	if len(all) != maxBacklog {
-		t.Errorf("handed %d events to one that slept, want %d", len(all), maxBacklog)
-	}
-
-	cancel()
-	<-ended
-	if len(f.listeners) != 0 {
-		t.Errorf("%d listeners are left", len(f.listeners))
-	}
+		cancel()
+		synctest.Wait()
+		if len(f.subscribers) != 0 {
+			t.Errorf("%d subscribers are left", len(f.subscribers))
+		}
+	})
 }
 
 // TestFiltersOfEvents checks that an unknown filter is refused instead of matching everything.
 func TestFiltersOfEvents(t *testing.T) {
-	if _, err := New().Listen("", "", filters.Set{"colour": {"red": true}}); err == nil {
+	if _, err := New().Events(t.Context(), "", "", filters.Set{"colour": {"red": true}}); err == nil {
 		t.Error("accepted")
 	}
 }

@@ -223,15 +223,16 @@ func TestSweep(t *testing.T) {
 		t.Errorf("on the disk: %v", files)
 	}
 
-	send, err := v.table.events.Listen("1", fmt.Sprint(time.Now().Unix()), nil)
+	past, err := v.table.events.Events(t.Context(), "1", fmt.Sprint(time.Now().Unix()), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	past := make(chan events.Message, 2)
-	send(t.Context(), past)
-	if m := <-past; len(past) != 0 || m.Action != events.ActionDestroy || m.Actor.ID != "going" {
-		t.Errorf("event %+v, and %d more", m, len(past))
+	if m := <-past; m.Action != events.ActionDestroy || m.Actor.ID != "going" {
+		t.Errorf("event %+v", m)
+	}
+	for m := range past {
+		t.Errorf("a further event: %+v", m)
 	}
 }
 
