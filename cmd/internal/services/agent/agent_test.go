@@ -46,6 +46,7 @@ type host struct {
 	stubborn    string // the container that does not stop
 	slowStart   bool   // a start lasts until it is cancelled
 	volumes     []volume.Instance
+	listings    int // of the volumes
 	closed      []object.ClosedPort
 	oomKills    int
 	stopped     bool                      // what ContainerEnd says
@@ -279,6 +280,7 @@ func (h *host) Instance(name string) (volume.Instance, error) {
 func (h *host) Instances() []volume.Instance {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.listings++
 	return h.volumes
 }
 

@@ -209,6 +209,36 @@ func TestCopiesOfManyVolumesShareReports(t *testing.T) {
 	})
 }
 
+func TestRemovalsDuringAReportShareTheNext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const removals = 100
+		r := newRig(t)
+		b := object.Binding{Replica: object.Replica{Service: "db", Slot: 1}, Volume: "data", Node: "host1", ID: "one"}
+		r.put(b.Key(), b)
+
+		r.mu.Lock()
+		r.volumes, r.listings = nil, 0
+		for i := range removals {
+			name := fmt.Sprint("other", i)
+			if i == removals/2 {
+				name = "data"
+			}
+			for _, l := range r.listeners {
+				l <- events.Message{Type: events.VolumeEventType, Action: events.ActionDestroy, Actor: events.Actor{ID: name}}
+			}
+		}
+		r.mu.Unlock()
+		r.pass(5 * backlogTime)
+
+		if r.listings != 1 {
+			t.Errorf("%d reports for %d removals", r.listings, removals)
+		}
+		if all, err := object.Bindings(t.Context(), r.store, false); err != nil || len(all) != 0 {
+			t.Errorf("%d bindings are left, %v", len(all), err)
+		}
+	})
+}
+
 func TestLeavesUsersContainersAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)

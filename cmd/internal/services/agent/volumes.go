@@ -71,6 +71,7 @@ func (a *Agent) followVolumes(ctx context.Context) {
 			if m.Action == events.ActionCopy {
 				r.noteCopies(volumeEvents, copiesDueAt)
 			}
+			r.noteBacklog(volumeEvents)
 		case <-tick.C:
 		case <-ctx.Done():
 			return
@@ -100,19 +101,34 @@ const (
 	// pausePerByte is how long new copies wait after a report, for each of its bytes. A report lists all of a host's volumes and copies,
 	// and every manager stores and decodes it. With one for each copy, the work of a backup would grow with the square of the volumes.
 	pausePerByte = 2 * time.Microsecond
-	// backlogTime is the least time for which noteCopies reads events.
+	// backlogTime is how long noteBacklog reads events.
 	backlogTime = time.Millisecond
 )
 
 // noteCopies takes note of events until dueAt, so that one report serves many copies. Any other event ends the wait.
 func (r *removals) noteCopies(volumeEvents <-chan events.Message, dueAt time.Time) {
-	for end := time.After(max(time.Until(dueAt), backlogTime)); ; {
+	for end := time.After(time.Until(dueAt)); ; {
 		select {
 		case event, open := <-volumeEvents:
 			r.note(event)
 			if !open || event.Action != events.ActionCopy {
 				return
 			}
+		case <-end:
+			return
+		}
+	}
+}
+
+// noteBacklog takes note of the events that came during the last report, so that the next one serves them all.
+func (r *removals) noteBacklog(volumeEvents <-chan events.Message) {
+	for end := time.After(backlogTime); ; {
+		select {
+		case event, open := <-volumeEvents:
+			if !open {
+				return
+			}
+			r.note(event)
 		case <-end:
 			return
 		}
