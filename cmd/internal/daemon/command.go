@@ -57,6 +57,11 @@ as a reboot would, and exits.`,
 		Annotations:           map[string]string{console.TakesArguments: "", console.OwnsSignals: ""},
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			// Caught first, so that an early reload waits its turn, and a lost terminal does not interrupt --halt or --cleanup.
+			hangup := make(chan os.Signal, 1)
+			signal.Notify(hangup, syscall.SIGHUP)
+			defer signal.Stop(hangup)
+
 			if err := refuseClientFlags(cmd.Root().Flags()); err != nil {
 				return err
 			}
@@ -70,7 +75,7 @@ as a reboot would, and exits.`,
 			if err := cfg.Load(cmd.Flags()); err != nil && validate {
 				return err
 			} else if err != nil {
-				return refuseSettings(cfg, err)
+				return refuseSettings(cmd.Context(), cfg, err)
 			}
 
 			if validate {
@@ -111,7 +116,7 @@ as a reboot would, and exits.`,
 			if err := cfg.Proxies.Use(); err != nil {
 				return err
 			}
-			return orClustersRelease(cfg, Run(ctx, cfg, log, reloader(cfg, log, level, cmd.Flags())))
+			return orClustersRelease(ctx, cfg, Run(ctx, cfg, log, hangup, reloader(cfg, log, level, cmd.Flags())))
 		},
 	}
 

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"os"
-	"os/signal"
 	"sync/atomic"
 	"syscall"
 
@@ -47,10 +46,10 @@ import (
 // netnsDir is where plain `ip netns` looks, so that an operator sees the overlays' namespaces.
 const netnsDir = "/run/netns"
 
-// Run runs the daemon until ctx ends. Containers keep running, unless SIGPWR ends it. reload is called at every SIGHUP.
+// Run runs the daemon until ctx ends. Containers keep running, unless SIGPWR ends it. reload is called at every signal from hangup.
 // It returns upgrade.ErrNotSwitched if another release's daemon must run instead.
-func Run(ctx context.Context, cfg config.Config, log *slog.Logger, reload func() (config.Live, error)) (err error) {
-	d := &daemon{cfg: cfg, log: log, reload: reload, members: wait.NewWakeup(), seen: wait.NewWakeup()}
+func Run(ctx context.Context, cfg config.Config, log *slog.Logger, hangup <-chan os.Signal, reload func() (config.Live, error)) (err error) {
+	d := &daemon{cfg: cfg, log: log, hangup: hangup, reload: reload, members: wait.NewWakeup(), seen: wait.NewWakeup()}
 	ctx, done := untilHalt(ctx, d.withdrawReplicas)
 	defer done()
 	ctx, stop := context.WithCancelCause(ctx)
@@ -78,12 +77,6 @@ func Run(ctx context.Context, cfg config.Config, log *slog.Logger, reload func()
 		return err
 	}
 
-	// Registered now, so that an early SIGHUP is queued instead of killing the process.
-	hangup := make(chan os.Signal, 1)
-	signal.Notify(hangup, syscall.SIGHUP)
-	defer signal.Stop(hangup)
-
-	d.hangup = hangup
 	d.stood = wait.NewWakeup()
 	d.live.Store(new(live(cfg)))
 	defer func() { err = errors.Join(err, d.close()) }()

@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+
+	"github.com/minictl/minictl/cmd/internal/host/config"
+	"github.com/minictl/minictl/cmd/internal/upgrade"
 )
 
 func TestInterruptedWorkIsNoFailure(t *testing.T) {
@@ -20,5 +23,16 @@ func TestInterruptedWorkIsNoFailure(t *testing.T) {
 	}
 	if unlessStopped(ctx, broken) == nil {
 		t.Error("the signal hides a failure")
+	}
+}
+
+func TestStoppedDaemonDoesNotBecomeTheClustersRelease(t *testing.T) {
+	cfg := config.Config{DataRoot: t.TempDir(), ExecRoot: t.TempDir()}
+	ctx, stop := context.WithCancel(t.Context())
+	stop()
+
+	// This data root names no release, so an attempt to execute one is an error.
+	if err := orClustersRelease(ctx, cfg, upgrade.ErrNotSwitched); err != nil {
+		t.Error(err)
 	}
 }

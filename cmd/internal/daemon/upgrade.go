@@ -19,23 +19,28 @@ func installation(cfg config.Config) upgrade.Host {
 	return upgrade.Host{DataRoot: cfg.DataRoot, ExecRoot: cfg.ExecRoot, Programs: api.ProgramsDir, Version: cfg.Version, Group: cfg.Group}
 }
 
-// orClustersRelease returns err, unless that calls for the daemon of the cluster's release. This process then becomes that daemon.
-func orClustersRelease(cfg config.Config, err error) error {
-	if errors.Is(err, upgrade.ErrNotSwitched) {
-		passSocketsOn()
-		return installation(cfg).ExecClustersRelease()
+// orClustersRelease returns err, unless that calls for the daemon of the cluster's release. This process then becomes that daemon,
+// unless it has been told to stop: the new program would know nothing of the signal.
+func orClustersRelease(ctx context.Context, cfg config.Config, err error) error {
+	if !errors.Is(err, upgrade.ErrNotSwitched) {
+		return err
 	}
-	return err
+	if ctx.Err() != nil {
+		return nil //nolint:nilerr // a daemon that is told to stop has not failed
+	}
+
+	passSocketsOn()
+	return installation(cfg).ExecClustersRelease()
 }
 
 // refuseSettings returns why the settings cannot be loaded, unless the daemon of the cluster's release should try them.
-func refuseSettings(cfg config.Config, cause error) error {
+func refuseSettings(ctx context.Context, cfg config.Config, cause error) error {
 	lock, err := lockFile(filepath.Join(cfg.DataRoot, lockName))
 	if err != nil {
 		return cause // the data root is missing, or another daemon's
 	}
 	defer lock.Close()
-	return orClustersRelease(cfg, installation(cfg).RefuseSettings(cause))
+	return orClustersRelease(ctx, cfg, installation(cfg).RefuseSettings(cause))
 }
 
 // leaveToClustersRelease has the cluster's release carry out --halt or --cleanup, if the host has not switched. If that cannot be done,

@@ -62,11 +62,14 @@ run minictl cluster leave on its machine.`,
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			// SIGHUP has a daemon reload its settings, and must not end a witness.
+			signal.Ignore(syscall.SIGHUP)
+
 			if err := refuseClientFlags(cmd.Root().Flags()); err != nil {
 				return err
 			}
 			if err := cfg.Load(all); err != nil {
-				return refuseSettings(cfg, err)
+				return refuseSettings(cmd.Context(), cfg, err)
 			}
 			if cfg.ClusterStore != "" {
 				return errors.New("with --cluster-store managers do not vote, so a witness has no use")
@@ -79,11 +82,9 @@ run minictl cluster leave on its machine.`,
 			level := new(slog.LevelVar)
 			setLevel(level, cfg)
 
-			// SIGHUP has a daemon reload its settings, and must not end a witness.
-			signal.Ignore(syscall.SIGHUP)
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT, syscall.SIGPWR) // see halt
 			defer stop()
-			return orClustersRelease(cfg, runWitness(ctx, cfg, join, logger(cfg, level)))
+			return orClustersRelease(ctx, cfg, runWitness(ctx, cfg, join, logger(cfg, level)))
 		},
 	}
 
