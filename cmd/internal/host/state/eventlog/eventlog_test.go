@@ -87,8 +87,7 @@ func TestPastEvents(t *testing.T) {
 		{time.Time{}, at(1), []string{"0", "1"}},
 		{at(9), time.Time{}, nil},
 	} {
-		past, s := b.subscribe(tt.since, tt.until, maxBacklog)
-		b.unsubscribe(s)
+		past := b.subscribe(newSubscriber(maxBacklog, nil), tt.since, tt.until)
 		var got []string
 		for _, m := range past {
 			got = append(got, string(m.Action))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -26,55 +27,50 @@ func (f *Feed) Events(ctx context.Context, since, until string, want filters.Set
 	if err := checkFilters(want); err != nil {
 		return nil, err
 	}
-	return f.stream(ctx, from, to, want, maxBacklog), nil
+
+	// want is applied on delivery, since looking up a container's names takes locks that a publisher may hold.
+	last := wholeSecond(to)
+	s := newSubscriber(maxBacklog, func(m events.Message) bool { return last.IsZero() || !time.Unix(0, m.TimeNano).After(last) })
+	past := f.subscribe(s, from, last)
+
+	var end <-chan time.Time
+	if !to.IsZero() {
+		end = time.After(time.Until(to))
+	}
+
+	out := make(chan events.Message)
+	go func() {
+		defer close(out)
+		defer f.unsubscribe(s)
+
+		deliver := func(batch []events.Message) bool {
+			return send(ctx, out, slices.DeleteFunc(batch, func(m events.Message) bool { return !match(want, m, f.composeNames) }))
+		}
+		if deliver(past) {
+			s.forward(ctx, end, deliver)
+		}
+	}()
+	return out, nil
 }
 
 // FollowEvents subscribes a part of the daemon to the live events that match want. It gets every one, however slowly it reads,
 // since it may wait for the cluster's store meanwhile. The channel is closed only when ctx ends.
 func (f *Feed) FollowEvents(ctx context.Context, want filters.Set) <-chan events.Message {
-	return f.stream(ctx, time.Time{}, time.Time{}, want, math.MaxInt)
-}
+	s := newSubscriber(math.MaxInt, func(m events.Message) bool { return match(want, m, nil) })
+	f.subscribe(s, time.Time{}, time.Time{})
 
-// stream subscribes before it returns, so that its caller misses no later event.
-func (f *Feed) stream(ctx context.Context, since, until time.Time, want filters.Set, limit int) <-chan events.Message {
-	past, s := f.subscribe(since, wholeSecond(until), limit)
 	out := make(chan events.Message)
-
 	go func() {
 		defer close(out)
 		defer f.unsubscribe(s)
-
-		var end <-chan time.Time
-		if !until.IsZero() {
-			end = time.After(time.Until(until))
-		}
-
-		if !f.deliver(ctx, out, want, past) {
-			return
-		}
-		for {
-			select {
-			case <-s.changed:
-				batch, isCutOff := s.take()
-				if !f.deliver(ctx, out, want, batch) || isCutOff {
-					return
-				}
-			case <-end:
-				return
-			case <-ctx.Done():
-				return
-			}
-		}
+		s.forward(ctx, nil, func(batch []events.Message) bool { return send(ctx, out, batch) })
 	}()
 	return out
 }
 
-// deliver sends the events that match want to out. It returns false if ctx ends first.
-func (f *Feed) deliver(ctx context.Context, out chan<- events.Message, want filters.Set, batch []events.Message) bool {
+// send returns false if ctx ends before out has taken the whole batch.
+func send(ctx context.Context, out chan<- events.Message, batch []events.Message) bool {
 	for _, m := range batch {
-		if !match(want, m, f.composeNames) {
-			continue
-		}
 		select {
 		case out <- m:
 		case <-ctx.Done():

@@ -1,6 +1,7 @@
 package eventlog
 
 import (
+	"context"
 	"sync"
 	"time"
 
@@ -11,7 +12,8 @@ import (
 
 // subscriber holds the events that one reader has yet to take.
 type subscriber struct {
-	limit   int // of the backlog
+	limit   int                       // of the backlog
+	keeps   func(events.Message) bool // runs in the publisher, so it must take no lock
 	changed wait.Wakeup
 
 	mu       sync.Mutex
@@ -19,9 +21,13 @@ type subscriber struct {
 	isCutOff bool // an event did not fit, so no later one is kept either
 }
 
-// subscribe returns the past events between since and until, and a subscriber to future events. A zero time is unbounded,
+func newSubscriber(limit int, keeps func(events.Message) bool) *subscriber {
+	return &subscriber{limit: limit, keeps: keeps, changed: wait.NewWakeup()}
+}
+
+// subscribe adds all future events to s, and returns the past ones between since and until. A zero time is unbounded,
 // but if both are zero no past events are returned.
-func (f *Feed) subscribe(since, until time.Time, limit int) ([]events.Message, *subscriber) {
+func (f *Feed) subscribe(s *subscriber, since, until time.Time) []events.Message {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
@@ -33,9 +39,8 @@ func (f *Feed) subscribe(since, until time.Time, limit int) ([]events.Message, *
 		}
 	}
 
-	s := &subscriber{limit: limit, changed: wait.NewWakeup()}
 	f.subscribers[s] = struct{}{}
-	return past, s
+	return past
 }
 
 func (f *Feed) unsubscribe(s *subscriber) {
@@ -46,6 +51,10 @@ func (f *Feed) unsubscribe(s *subscriber) {
 
 // add never waits for the reader.
 func (s *subscriber) add(m events.Message) {
+	if !s.keeps(m) {
+		return
+	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
@@ -54,6 +63,24 @@ func (s *subscriber) add(m events.Message) {
 		s.backlog = append(s.backlog, m)
 	}
 	s.changed.Send()
+}
+
+// forward hands the events to deliver, until that returns false, the subscriber is cut off, end has come or ctx has ended.
+func (s *subscriber) forward(ctx context.Context, end <-chan time.Time, deliver func([]events.Message) bool) {
+	for hasEnded := false; !hasEnded; {
+		select {
+		case <-s.changed:
+		case <-end:
+			hasEnded = true // after the events that came in time
+		case <-ctx.Done():
+			return
+		}
+
+		batch, isCutOff := s.take()
+		if !deliver(batch) || isCutOff {
+			return
+		}
+	}
 }
 
 // take empties the backlog.
