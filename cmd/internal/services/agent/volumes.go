@@ -59,6 +59,8 @@ func (a *Agent) followVolumes(ctx context.Context) {
 		size, err := a.reportVolumes(ctx, here, r.gone, memory)
 		if err != nil {
 			a.log.Debug("cannot report volumes; will retry", "err", err)
+		} else {
+			r.forgetOldest()
 		}
 		copiesDueAt := time.Now().Add(min(time.Duration(size)*pausePerByte, compareEvery))
 
@@ -89,10 +91,13 @@ type removals struct {
 // maxRemovals bounds the memory of a host that makes and removes volumes all day.
 const maxRemovals = 1000
 
+// forgetOldest must follow a report, which has ended the bindings to those volumes.
+func (r *removals) forgetOldest() { r.gone = r.gone[max(0, len(r.gone)-maxRemovals):] }
+
 // note takes note of an event.
 func (r *removals) note(event events.Message) {
 	if event.Action == events.ActionDestroy {
-		r.gone = append(r.gone[max(0, len(r.gone)-maxRemovals):], r.known[event.Actor.ID]...)
+		r.gone = append(r.gone, r.known[event.Actor.ID]...)
 		delete(r.known, event.Actor.ID)
 	}
 }
