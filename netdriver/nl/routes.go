@@ -85,6 +85,9 @@ func always[T any](T) bool { return true }
 
 // watch subscribes to netlink updates, and calls changed once for each burst of updates that matter.
 func watch[T any](ctx context.Context, what string, subscribe func(chan<- T, <-chan struct{}) error, matters func(T) bool, changed func()) error {
+	ctx, closeSocket := context.WithCancel(ctx) // a subscription that the kernel has overrun keeps its socket
+	defer closeSocket()
+
 	updates := make(chan T, 64)
 	if err := subscribe(updates, ctx.Done()); err != nil {
 		return fmt.Errorf("watch %s: %w", what, err)

@@ -99,9 +99,6 @@ func (c *Conn) DeleteRule(r Rule) error {
 
 // WatchRules is like WatchRoutes, for routing rules. Those that AddRule adds do not count.
 func WatchRules(ctx context.Context, changed func()) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-
 	return watch(ctx, "routing rules", subscribeRules, always, changed)
 }
 
