@@ -101,19 +101,8 @@ func (e *Exec) start() error {
 
 // await waits for the process to exit, publishes the exit status, and then waits for the end of the output.
 func (e *Exec) await(ctx context.Context) {
-	ch, err := e.process.Wait(ctx)
-	if err != nil {
-		e.exit.set(ExitStatus{Code: containerd.UnknownExitStatus, At: time.Now(), Err: err})
-		return
-	}
+	e.exit.set(e.task.awaitExit(ctx, e.process.ID()))
 
-	st := <-ch
-	code, at, err := st.Result()
-	if err != nil { // the shim died, and the process with it
-		code, at = 128+uint32(syscall.SIGKILL), time.Now()
-	}
-
-	e.exit.set(ExitStatus{Code: code, At: at, Err: err})
 	// drain closes output that has gone idle. It first calls this function to check that the shim responds, and so has
 	// had the chance to flush. The status itself is not needed.
 	e.stdio.drain(func() error {

@@ -257,35 +257,36 @@ func (r *Runtime) adopt(t *Task) *Task {
 	return t
 }
 
-// await blocks until the shim returns the exit status. It does not rely on events, which can be lost.
+// await publishes the exit status of the main process.
 func (t *Task) await(ctx context.Context) {
-	req := &tasksapi.WaitRequest{ContainerID: t.id}
+	status := t.awaitExit(ctx, "")
+	if status.Err == nil {
+		status.OOM, status.StackLimit = t.OOMKills() > 0, t.StackLimitReached()
+	}
+	t.exit.set(status)
+}
+
+// awaitExit blocks until the shim returns the exit status of an exec, or of the main process if execID is empty.
+// It does not rely on events, which can be lost.
+func (t *Task) awaitExit(ctx context.Context, execID string) ExitStatus {
+	req := &tasksapi.WaitRequest{ContainerID: t.id, ExecID: execID}
 	retry := time.NewTicker(100 * time.Millisecond)
 	defer retry.Stop()
 
 	for {
 		resp, err := t.rt.client.TaskService().Wait(ctx, req)
 		if err == nil {
-			t.exit.set(ExitStatus{
-				Code: resp.ExitStatus, At: resp.ExitedAt.AsTime(), OOM: t.OOMKills() > 0, StackLimit: t.StackLimitReached(),
-			})
-			return
+			return ExitStatus{Code: resp.ExitStatus, At: resp.ExitedAt.AsTime()}
 		}
 		// An external containerd may be restarting, so retry until it reports that the task is gone. That means the
 		// shim died, and the container with it.
 		if errdefs.IsNotFound(errgrpc.ToNative(err)) {
-			t.exit.set(ExitStatus{
-				Code: 128 + uint32(syscall.SIGKILL),
-				At:   time.Now(),
-				Err:  fmt.Errorf("the container's shim is gone: %w", err),
-			})
-			return
+			return ExitStatus{Code: 128 + uint32(syscall.SIGKILL), At: time.Now(), Err: fmt.Errorf("the container's shim is gone: %w", err)}
 		}
 
 		select {
 		case <-ctx.Done():
-			t.exit.set(ExitStatus{Code: containerd.UnknownExitStatus, At: time.Now(), Err: ctx.Err()})
-			return
+			return ExitStatus{Code: containerd.UnknownExitStatus, At: time.Now(), Err: ctx.Err()}
 		case <-retry.C:
 		}
 	}
