@@ -364,12 +364,12 @@ func (h *host) ContainerList(context.Context, api.ListOptions) ([]container.Summ
 	return out, nil
 }
 
-func (h *host) Events(context.Context, string, string, api.Filters) (<-chan events.Message, error) {
+func (h *host) FollowEvents(context.Context, api.Filters) <-chan events.Message {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	l := make(chan events.Message, 10000)
 	h.listeners = append(h.listeners, l)
-	return l, nil
+	return l
 }
 
 // Serve and Withdraw are agent.Balancer.
