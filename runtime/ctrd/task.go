@@ -300,11 +300,18 @@ func (t *Task) Pid() int { return int(t.task.Pid()) }
 
 // Kill signals the main process, or all of the container's processes. It returns ErrNotFound after the exit.
 func (t *Task) Kill(ctx context.Context, sig syscall.Signal, all bool) error {
-	var opts []containerd.KillOpts
-	if all {
-		opts = append(opts, containerd.WithKillAll)
+	ctx = t.rt.ctx(ctx)
+	if t.rt.server == nil {
+		_, err := t.rt.client.TaskService().Kill(ctx, &tasksapi.KillRequest{ContainerID: t.id, Signal: uint32(sig), All: all})
+		return shimGone(errgrpc.ToNative(err))
 	}
-	return shimGone(t.task.Kill(t.rt.ctx(ctx), sig, opts...))
+
+	// The task service would first read the container's record, and so wait for a commit that a hung disk has interrupted.
+	shim, err := t.rt.server.tasks.Get(ctx, t.id)
+	if err != nil {
+		return err
+	}
+	return shimGone(shim.Kill(ctx, uint32(sig), all))
 }
 
 // shimGone maps a closed shim connection to ErrNotFound: the shim exits right after its container, and a signal can

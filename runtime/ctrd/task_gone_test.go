@@ -2,6 +2,7 @@ package ctrd
 
 import (
 	"errors"
+	"syscall"
 	"testing"
 
 	"github.com/containerd/errdefs"
@@ -18,5 +19,27 @@ func TestShimGone(t *testing.T) {
 	}
 	if err := shimGone(errors.New("ttrpc: closed too early")); errdefs.IsNotFound(err) {
 		t.Errorf("another error: %v", err)
+	}
+}
+
+// No record can be read while a commit waits for a hung disk. Here it is missing instead.
+func TestSignalNeedsNoRecord(t *testing.T) {
+	h := newHost(t)
+	r := h.start(t)
+	id, task := create(t, r, h, busybox(t, r), TaskOptions{}, "sleep", "1000")
+	if err := task.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+
+	ctx := r.ctx(t.Context())
+	record, err := r.records.Get(ctx, id)
+	if err := errors.Join(err, r.records.Delete(ctx, id)); err != nil {
+		t.Fatal(err)
+	}
+	if err := task.Kill(t.Context(), syscall.SIGCONT, false); err != nil {
+		t.Error(err)
+	}
+	if _, err := r.records.Create(ctx, record); err != nil {
+		t.Fatal(err)
 	}
 }
