@@ -49,7 +49,8 @@ func (a accessChecker) checkRoleAndCaller(route *router.Route, r *http.Request) 
 func (a accessChecker) checkInCluster(ctx context.Context, route *router.Route) error {
 	if route.Access.Has(api.RequireCluster) && !a.IsMember(ctx) {
 		return errdefs.ErrUnavailable.WithMessage("This node is not a swarm manager. Use \"docker swarm init\" or " +
-			"\"docker swarm join\" to connect this node to swarm and try again.")
+			"\"docker swarm join\" to connect this node to swarm and try again. With minictl, that is \"minictl cluster init\", " +
+			"which a single host needs too, or \"minictl cluster join\".")
 	}
 	return nil
 }
