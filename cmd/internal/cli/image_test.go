@@ -155,6 +155,18 @@ func TestEvents(t *testing.T) {
 	}
 }
 
+func TestEventsThatBreakOff(t *testing.T) {
+	d := clitest.Start(t)
+	d.Handle("GET /events", func(w http.ResponseWriter, _ *http.Request) {
+		io.WriteString(w, `{"Type":"container","Action":"start"}`+"\n")
+		http.NewResponseController(w).Flush()
+		panic(http.ErrAbortHandler)
+	})
+	if r := clitest.Run(t, d, "events"); r.Code != 1 || !strings.Contains(r.Err, "read too slowly") {
+		t.Errorf("got %+v", r)
+	}
+}
+
 func TestVersionAndInfo(t *testing.T) {
 	d := clitest.Start(t)
 	d.Handle("GET /version", clitest.JSON(200, `{"Platform":{"Name":"minictl"},"Version":"0.1","ApiVersion":"1.51","Components":[

@@ -16,7 +16,6 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/image"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
@@ -198,7 +197,7 @@ type fakeSystem struct {
 	systemrouter.Backend
 	info   system.Info
 	state  string
-	events func(ctx context.Context, since, until string, f api.Filters) (<-chan events.Message, error)
+	events func(ctx context.Context, since, until string, f api.Filters) (api.EventStream, error)
 }
 
 func (f *fakeSystem) Info(context.Context, []api.Finding) (system.Info, error) { return f.info, nil }
@@ -216,7 +215,7 @@ func (f *fakeSystem) SwarmState(context.Context) string {
 	}
 	return f.state
 }
-func (f *fakeSystem) Events(ctx context.Context, since, until string, fl api.Filters) (<-chan events.Message, error) {
+func (f *fakeSystem) Events(ctx context.Context, since, until string, fl api.Filters) (api.EventStream, error) {
 	return f.events(ctx, since, until, fl)
 }
 

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 
-	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/system"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -34,9 +33,9 @@ func (s *spyBackend) Version(ctx context.Context) (system.VersionResponse, error
 	return system.VersionResponse{}, nil
 }
 
-func (s *spyBackend) Events(ctx context.Context, since, until string, f api.Filters) (<-chan events.Message, error) {
+func (s *spyBackend) Events(ctx context.Context, since, until string, f api.Filters) (api.EventStream, error) {
 	s.record(ctx, "Events", since, until, f)
-	return nil, nil
+	return api.EventStream{}, nil
 }
 
 func (s *spyBackend) HostRisks(context.Context) []api.HostRisk { return nil }

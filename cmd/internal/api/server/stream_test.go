@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -156,12 +157,12 @@ func TestLogs(t *testing.T) {
 func TestEvents(t *testing.T) {
 	f := &fakes{}
 	ch, left := make(chan events.Message), make(chan struct{})
-	f.s.events = func(ctx context.Context, since, until string, fl api.Filters) (<-chan events.Message, error) {
+	f.s.events = func(ctx context.Context, since, until string, fl api.Filters) (api.EventStream, error) {
 		if !fl["type"]["container"] || since == "" || until != "" {
 			t.Errorf("since %q, until %q, filters %v", since, until, fl)
 		}
 		context.AfterFunc(ctx, func() { close(left) })
-		return ch, nil
+		return api.EventStream{Messages: ch}, nil
 	}
 
 	ctx, cancel := context.WithCancel(t.Context())
@@ -179,15 +180,29 @@ func TestEvents(t *testing.T) {
 	within(t, left, "end of the events")
 }
 
+func TestLostEventsAreNoRegularEnd(t *testing.T) {
+	f := &fakes{}
+	f.s.events = func(context.Context, string, string, api.Filters) (api.EventStream, error) {
+		failed := make(chan error, 1)
+		failed <- errors.New("too slow")
+		return api.EventStream{Err: failed}, nil
+	}
+
+	res := dial(t, serve(t, f)).Events(t.Context(), client.EventsListOptions{})
+	if err := within(t, res.Err, "end of the events"); !errors.Is(err, io.ErrUnexpectedEOF) {
+		t.Errorf("the stream ended with %v", err)
+	}
+}
+
 func TestEventsOldNamesAndEnd(t *testing.T) {
 	f := &fakes{}
-	f.s.events = func(context.Context, string, string, api.Filters) (<-chan events.Message, error) {
+	f.s.events = func(context.Context, string, string, api.Filters) (api.EventStream, error) {
 		ch := make(chan events.Message, 3)
 		ch <- events.Message{Type: "container", Action: "die", Actor: events.Actor{ID: "c1", Attributes: map[string]string{"image": "bb"}}, Time: 5}
 		ch <- events.Message{Type: "image", Action: "pull", Actor: events.Actor{ID: "bb"}}
 		ch <- events.Message{Type: "network", Action: "create", Actor: events.Actor{ID: "n1"}}
 		close(ch)
-		return ch, nil
+		return api.EventStream{Messages: ch}, nil
 	}
 	resp, err := httpVia(t, serve(t, f)).Get("http://d/v1.51/events")
 	if err != nil {

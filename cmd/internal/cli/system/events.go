@@ -77,6 +77,10 @@ func runEvents(ctx context.Context, cl eventsClient, out io.Writer, o client.Eve
 			if errors.Is(err, io.EOF) {
 				return nil
 			}
+			if errors.Is(err, io.ErrUnexpectedEOF) { // a daemon that has begun to answer can only hang up
+				return errors.New("the events broke off, because they were read too slowly, or the daemon or the connection has ended: " +
+					"minictl events --since TIME shows the latest ones again")
+			}
 			return err
 		}
 	}

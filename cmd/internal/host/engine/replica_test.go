@@ -157,7 +157,7 @@ func TestEventsAreFilteredByComposeName(t *testing.T) {
 		h.Events.Publish(events.Message{Type: events.ContainerEventType, Actor: events.Actor{ID: name, Attributes: attributes}})
 	}
 	h.Events.Publish(events.Message{Type: events.ContainerEventType, Actor: events.Actor{ID: "last"}})
-	if first := <-received; first.Actor.ID != "shop_db.2.task" {
+	if first := <-received.Messages; first.Actor.ID != "shop_db.2.task" {
 		t.Errorf("the first event is of %s", first.Actor.ID)
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net/http"
 
-	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/system"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -55,7 +54,7 @@ type Backend interface {
 	// SwarmState returns the Swarm header of /_ping: inactive, active/worker or active/manager.
 	SwarmState(ctx context.Context) string
 	// Events sends the past events from since, if set, and then live events until ctx ends.
-	Events(ctx context.Context, since, until string, f api.Filters) (<-chan events.Message, error)
+	Events(ctx context.Context, since, until string, f api.Filters) (api.EventStream, error)
 }
 
 // FindingLister supplies the problems that docker info shows as warnings.

@@ -95,7 +95,7 @@ func (rt *Router) events(w http.ResponseWriter, r *router.Request) error {
 		return err
 	}
 
-	messages, err := rt.Backend.Events(r.Context(), since, until, filter)
+	stream, err := rt.Backend.Events(r.Context(), since, until, filter)
 	if err != nil {
 		return err
 	}
@@ -110,7 +110,9 @@ func (rt *Router) events(w http.ResponseWriter, r *router.Request) error {
 		select {
 		case <-r.Context().Done():
 			return nil
-		case event, ok := <-messages:
+		case err := <-stream.Err:
+			return err
+		case event, ok := <-stream.Messages:
 			if !ok {
 				return nil
 			}

@@ -106,7 +106,7 @@ func TestOnlyAClientThatDoesNotReadIsCutOff(t *testing.T) {
 
 		f := New()
 		sleepingClient := must(f.Events(ctx, "", "", nil))
-		readingClient := must(f.Events(ctx, "", "", nil))
+		readingClient := must(f.Events(ctx, "", "", nil)).Messages
 		busyLoop := f.FollowEvents(ctx, nil)
 		for i := range published {
 			f.Publish(events.Message{Action: events.Action(fmt.Sprint(i))})
@@ -116,12 +116,15 @@ func TestOnlyAClientThatDoesNotReadIsCutOff(t *testing.T) {
 			synctest.Wait()
 		}
 
-		received := 0
-		for range sleepingClient { // ends, though ctx has not
-			received++
+		for i := range 1 + maxBacklog { // the first was already on its way
+			if m := <-sleepingClient.Messages; string(m.Action) != fmt.Sprint(i) {
+				t.Fatalf("a client that slept got %q as event %d", m.Action, i)
+			}
 		}
-		if want := 1 + maxBacklog; received != want { // the first was already on its way
-			t.Errorf("handed %d events to a client that slept, want %d", received, want)
+		select {
+		case <-sleepingClient.Err:
+		case m := <-sleepingClient.Messages:
+			t.Errorf("a client that has lost events got %q instead of an error", m.Action)
 		}
 
 		for i := range published {

@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/events"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/filters"
 )
 
@@ -17,15 +18,15 @@ import (
 const maxBacklog = 1024
 
 // Events subscribes a client of the API to the events that match want: past ones from since, and then live ones.
-// The channel is closed when ctx ends, when until has come, or when the client has fallen too far behind.
-func (f *Feed) Events(ctx context.Context, since, until string, want filters.Set) (<-chan events.Message, error) {
+// The stream ends when ctx does or until has come. It fails if the client falls too far behind.
+func (f *Feed) Events(ctx context.Context, since, until string, want filters.Set) (api.EventStream, error) {
 	from, to, err := parseRange(since, until)
 	if err != nil {
-		return nil, err
+		return api.EventStream{}, err
 	}
 
 	if err := checkFilters(want); err != nil {
-		return nil, err
+		return api.EventStream{}, err
 	}
 
 	// want is applied on delivery, since looking up a container's names takes locks that a publisher may hold.
@@ -38,7 +39,7 @@ func (f *Feed) Events(ctx context.Context, since, until string, want filters.Set
 		end = time.After(time.Until(to))
 	}
 
-	out := make(chan events.Message)
+	out, failed := make(chan events.Message), make(chan error)
 	go func() {
 		defer close(out)
 		defer f.unsubscribe(s)
@@ -46,11 +47,17 @@ func (f *Feed) Events(ctx context.Context, since, until string, want filters.Set
 		deliver := func(batch []events.Message) bool {
 			return send(ctx, out, slices.DeleteFunc(batch, func(m events.Message) bool { return !match(want, m, f.composeNames) }))
 		}
-		if deliver(past) {
-			s.forward(ctx, end, deliver)
+		if !deliver(past) {
+			return
+		}
+		if isCutOff := s.forward(ctx, end, deliver); isCutOff {
+			select {
+			case failed <- fmt.Errorf("the client has left more than %d events unread", maxBacklog):
+			case <-ctx.Done():
+			}
 		}
 	}()
-	return out, nil
+	return api.EventStream{Messages: out, Err: failed}, nil
 }
 
 // FollowEvents subscribes a part of the daemon to the live events that match want. It gets every one, however slowly it reads,

@@ -15,21 +15,21 @@ import (
 func TestEventTimes(t *testing.T) {
 	e := New()
 	e.Publish(events.Message{Type: events.ImageEventType, Action: events.ActionPull})
-	ch, err := e.Events(t.Context(), "0", "9999999999", nil)
+	stream, err := e.Events(t.Context(), "0", "9999999999", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	if m := <-ch; m.Action != events.ActionPull {
+	if m := <-stream.Messages; m.Action != events.ActionPull {
 		t.Errorf("since 0: %+v", m)
 	}
 
 	now := fmt.Sprint(time.Now().Unix())
-	if m, ok := <-must(e.Events(t.Context(), "", now, nil)); !ok || m.Action != events.ActionPull {
+	if m, ok := <-must(e.Events(t.Context(), "", now, nil)).Messages; !ok || m.Action != events.ActionPull {
 		t.Errorf("until this second: %+v", m)
 	}
 
-	for range must(e.Events(t.Context(), "", "1", nil)) {
+	for range must(e.Events(t.Context(), "", "1", nil)).Messages {
 		t.Error("an event from before all of them")
 	}
 
@@ -41,7 +41,7 @@ func TestEventTimes(t *testing.T) {
 func TestSlowClientGetsExactlyTheEventsBeforeUntil(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := New()
-		ch := must(f.Events(t.Context(), "", fmt.Sprint(time.Now().Add(time.Minute).Unix()), nil))
+		ch := must(f.Events(t.Context(), "", fmt.Sprint(time.Now().Add(time.Minute).Unix()), nil)).Messages
 		for _, action := range []events.Action{"first", "second", "late"} {
 			f.Publish(events.Message{Action: action})
 			wait.Sleep(t.Context(), 40*time.Second)

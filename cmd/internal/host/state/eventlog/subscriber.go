@@ -66,21 +66,22 @@ func (s *subscriber) add(m events.Message) {
 }
 
 // forward hands the events to deliver, until that returns false, the subscriber is cut off, end has come or ctx has ended.
-func (s *subscriber) forward(ctx context.Context, end <-chan time.Time, deliver func([]events.Message) bool) {
+func (s *subscriber) forward(ctx context.Context, end <-chan time.Time, deliver func([]events.Message) bool) (isCutOff bool) {
 	for hasEnded := false; !hasEnded; {
 		select {
 		case <-s.changed:
 		case <-end:
 			hasEnded = true // after the events that came in time
 		case <-ctx.Done():
-			return
+			return false
 		}
 
 		batch, isCutOff := s.take()
 		if !deliver(batch) || isCutOff {
-			return
+			return isCutOff
 		}
 	}
+	return false
 }
 
 // take empties the backlog.

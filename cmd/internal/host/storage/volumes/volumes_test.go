@@ -228,10 +228,10 @@ func TestSweep(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if m := <-past; m.Action != events.ActionDestroy || m.Actor.ID != "going" {
+	if m := <-past.Messages; m.Action != events.ActionDestroy || m.Actor.ID != "going" {
 		t.Errorf("event %+v", m)
 	}
-	for m := range past {
+	for m := range past.Messages {
 		t.Errorf("a further event: %+v", m)
 	}
 }
