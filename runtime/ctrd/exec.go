@@ -13,6 +13,8 @@ import (
 	"github.com/containerd/containerd/v2/pkg/cio"
 	"github.com/containerd/errdefs"
 	specs "github.com/opencontainers/runtime-spec/specs-go"
+
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // ExecOptions choose an exec's streams.
@@ -120,9 +122,16 @@ func (e *Exec) Wait() <-chan ExitStatus { return e.exit.wait() }
 func (e *Exec) Stream() Stream { return &execStream{e.stdio, e.closeStdin} }
 
 // closeStdin makes the shim close its own write end of the stdin FIFO. Until then the process sees no EOF.
-func (e *Exec) closeStdin() error {
+// An external containerd may be restarting, so this goes on in the background until it answers.
+func (e *Exec) closeStdin() {
 	r := e.task.rt
-	return e.process.CloseIO(r.ctx(r.life), containerd.WithStdinCloser)
+	go func() {
+		for errdefs.IsUnavailable(e.process.CloseIO(r.ctx(r.life), containerd.WithStdinCloser)) {
+			if !wait.Sleep(r.life, retryInterval) {
+				return
+			}
+		}
+	}()
 }
 
 // Resize sets the terminal's size in characters.

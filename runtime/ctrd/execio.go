@@ -293,7 +293,7 @@ func (s *execStdio) removeFIFOs() {
 // execStream is the Stream of an exec.
 type execStream struct {
 	s          *execStdio
-	closeStdin func() error // makes the shim close its own write end of stdin
+	closeStdin func() // makes the shim close its own write end of stdin
 }
 
 // Read implements io.Reader.
@@ -318,7 +318,8 @@ func (e *execStream) CloseWrite() error {
 	}
 	<-e.s.ready
 	e.s.closeStdin()
-	return e.closeStdin()
+	e.closeStdin()
+	return nil
 }
 
 // Close implements io.Closer. The process runs on, its output is dropped.

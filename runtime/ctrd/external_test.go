@@ -1,6 +1,7 @@
 package ctrd
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -42,7 +43,7 @@ func TestExecOutlastsARestartOfContainerd(t *testing.T) {
 	if err := task.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	e, err := task.Exec(t.Context(), newID(), proc("sh", "-c", "read line; echo $line; exit 5"), ExecOptions{Stdin: true, Stdout: true})
+	e, err := task.Exec(t.Context(), newID(), proc("sh", "-c", "cat; exit 5"), ExecOptions{Stdin: true, Stdout: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,15 +56,16 @@ func TestExecOutlastsARestartOfContainerd(t *testing.T) {
 		t.Fatal(err)
 	}
 	stop()
-	startSystemContainerd(t, h)
-	if _, err := io.WriteString(s, "still here\n"); err != nil {
+	_, err = io.WriteString(s, "still here\n")
+	if err := errors.Join(err, s.CloseWrite()); err != nil {
 		t.Error(err)
+	}
+	startSystemContainerd(t, h)
+	if st := waitExit(t, e.Wait()); st.Code != 5 {
+		t.Errorf("exit %+v", st)
 	}
 	if out, _ := demux(t, s); out != "still here\n" {
 		t.Errorf("output %q", out)
-	}
-	if st := waitExit(t, e.Wait()); st.Code != 5 {
-		t.Errorf("exit %+v", st)
 	}
 
 	if err := e.Delete(t.Context()); err != nil {

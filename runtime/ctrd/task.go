@@ -266,11 +266,14 @@ func (t *Task) await(ctx context.Context) {
 	t.exit.set(status)
 }
 
+// retryInterval is the pause between two calls to a containerd that does not answer.
+const retryInterval = 100 * time.Millisecond
+
 // awaitExit blocks until the shim returns the exit status of an exec, or of the main process if execID is empty.
 // It does not rely on events, which can be lost.
 func (t *Task) awaitExit(ctx context.Context, execID string) ExitStatus {
 	req := &tasksapi.WaitRequest{ContainerID: t.id, ExecID: execID}
-	retry := time.NewTicker(100 * time.Millisecond)
+	retry := time.NewTicker(retryInterval)
 	defer retry.Stop()
 
 	for {
