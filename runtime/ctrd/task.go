@@ -354,8 +354,19 @@ func (t *Task) Pause(ctx context.Context) error {
 	return err
 }
 
-// Resume is the reverse of Pause.
-func (t *Task) Resume(ctx context.Context) error { return t.task.Resume(t.rt.ctx(ctx)) }
+// Resume is the reverse of Pause. Like Kill it reads no record, because a paused container needs both in order to stop.
+func (t *Task) Resume(ctx context.Context) error {
+	ctx = t.rt.ctx(ctx)
+	if t.rt.server == nil {
+		return t.task.Resume(ctx)
+	}
+
+	shim, err := t.rt.server.tasks.Get(ctx, t.id)
+	if err != nil {
+		return err
+	}
+	return shim.Resume(ctx)
+}
 
 // Update changes the limits of the running container.
 func (t *Task) Update(ctx context.Context, res *specs.LinuxResources) error {

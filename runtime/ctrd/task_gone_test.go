@@ -23,11 +23,14 @@ func TestShimGone(t *testing.T) {
 }
 
 // No record can be read while a commit waits for a hung disk. Here it is missing instead.
-func TestSignalNeedsNoRecord(t *testing.T) {
+func TestSignalAndResumeNeedNoRecord(t *testing.T) {
 	h := newHost(t)
 	r := h.start(t)
 	id, task := create(t, r, h, busybox(t, r), TaskOptions{}, "sleep", "1000")
 	if err := task.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := task.Pause(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
@@ -36,7 +39,7 @@ func TestSignalNeedsNoRecord(t *testing.T) {
 	if err := errors.Join(err, r.records.Delete(ctx, id)); err != nil {
 		t.Fatal(err)
 	}
-	if err := task.Kill(t.Context(), syscall.SIGCONT, false); err != nil {
+	if err := errors.Join(task.Kill(ctx, syscall.SIGCONT, false), task.Resume(ctx)); err != nil {
 		t.Error(err)
 	}
 	if _, err := r.records.Create(ctx, record); err != nil {
