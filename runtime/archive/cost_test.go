@@ -63,7 +63,7 @@ func TestSmallFilesShareCallsAndBuffers(t *testing.T) {
 func TestQueuedAndLargeFilesKeepTheirOrderAndContents(t *testing.T) {
 	const files = 3 * maxQueuedEntries
 	contentsOf := func(i int) []byte {
-		if i%300 == 299 {
+		if i%(maxQueuedEntries+50) == maxQueuedEntries+49 { // after the queue was full
 			return bytes.Repeat([]byte{byte(i)}, maxQueuedFile+1)
 		}
 		return bytes.Repeat([]byte{byte(i)}, i)

@@ -80,7 +80,7 @@ type packer struct {
 }
 
 // batchSize is the least that a packer writes at once, in bytes. Headers and small files would each cost a system call.
-const batchSize = 64 << 10
+const batchSize = 256 << 10
 
 func newPacker(ctx context.Context, w io.Writer) *packer {
 	out := bufio.NewWriterSize(w, batchSize)

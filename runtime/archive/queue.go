@@ -11,8 +11,10 @@ import (
 const (
 	// maxQueuedFile is the size of the largest file that is read into a queue, in bytes.
 	maxQueuedFile = 64 << 10
-	// maxQueuedEntries is how many entries are written at once, unless their data fills bufferSize.
-	maxQueuedEntries = 256
+	// A queue writes maxQueuedEntries at once, or fewer with maxQueuedData bytes. Each handover wakes a thread, which is dear in a
+	// virtual machine.
+	maxQueuedEntries = 1024
+	maxQueuedData    = 2 << 20
 )
 
 // queue writes small entries in the background. To encode and write them takes nearly as long as to find and read the next ones.
@@ -42,7 +44,7 @@ func (q *queue) add(h *tar.Header, contents io.ReaderAt) error {
 	}
 	q.filling.headers = append(q.filling.headers, h)
 
-	if len(q.filling.headers) < maxQueuedEntries && len(q.filling.data) < bufferSize {
+	if len(q.filling.headers) < maxQueuedEntries && len(q.filling.data) < maxQueuedData {
 		return nil
 	}
 	if err := q.wait(); err != nil {

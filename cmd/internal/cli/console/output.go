@@ -5,6 +5,9 @@ import (
 	"io"
 )
 
+// copyBufferSize holds all that a socket has waiting, so that one read takes it.
+const copyBufferSize = 256 << 10
+
 // WriteTo copies the stream from open to a private File, or to standard output if file is "" or "-".
 func (c *Console) WriteTo(file string, open func() (io.ReadCloser, error)) error {
 	if file == "" || file == "-" {
@@ -32,6 +35,6 @@ func copyAll(w io.Writer, open func() (io.ReadCloser, error)) error {
 		return err
 	}
 	defer r.Close()
-	_, err = io.Copy(w, r)
+	_, err = io.CopyBuffer(w, r, make([]byte, copyBufferSize))
 	return err
 }
