@@ -57,7 +57,10 @@ func traitsOf(name api.DNSProvider) traits {
 	}
 }
 
-var tokenPattern = regexp.MustCompile(`^[A-Za-z0-9._~+/-]{8,1000}=*$`)
+// maxTokenLength is no part of tokenPattern, which would then have as many states, and delay the start of every compose command.
+const maxTokenLength = 1000
+
+var tokenPattern = regexp.MustCompile(`^[A-Za-z0-9._~+/-]{8,}=*$`)
 
 // newProvider returns the domain's provider, and the part of its secret that must never be shown.
 func (c *Client) newProvider(domain api.DNSDomain, secret []byte) (p provider, credential string, err error) {
@@ -74,7 +77,7 @@ func (c *Client) newProvider(domain api.DNSDomain, secret []byte) (p provider, c
 	if domain.Provider == api.DNSProviderOVH {
 		return newOVHProvider(text)
 	}
-	if !tokenPattern.MatchString(text) {
+	if len(text) > maxTokenLength || !tokenPattern.MatchString(text) {
 		return nil, "", errors.New("it must hold only the token, without a name, quotes or further lines")
 	}
 

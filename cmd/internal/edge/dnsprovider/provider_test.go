@@ -221,4 +221,5 @@ func TestErrorsNameTheSecretButNotItsContent(t *testing.T) {
 	check(wrongToken, "check that secret dns-token holds")
 	check("short+0000wrong", "check that secret dns-token holds")
 	check("TOKEN="+wrongToken, "secret dns-token: it must hold only the token")
+	check(strings.Repeat("a", maxTokenLength+1), "secret dns-token: it must hold only the token")
 }
