@@ -87,7 +87,7 @@ func (d *daemon) newInUse() *inuse.Checker {
 	return &inuse.Checker{
 		Store: cl.LocalStore.Store(), Cluster: cl.View, Peers: cl.Peers,
 		HasLeader: func() bool { return cl.View.Status().HasLeader },
-		Node:      func(ctx context.Context, id string) (swarm.Node, error) { return d.host.Members.NodeInspect(ctx, id) },
+		Node:      func(ctx context.Context, id string) (swarm.Node, error) { return d.host.Members.Node(ctx, id) },
 		Explain:   func(what string, err error) error { return d.host.Quorum.Explain(what, err) },
 	}
 }

@@ -88,11 +88,21 @@ func matchNode(f api.Filters, n swarm.Node) bool {
 
 // NodeInspect describes a node, given by ID, name, prefix of the ID, or "self".
 func (ms *Members) NodeInspect(ctx context.Context, ref string) (swarm.Node, error) {
+	n, err := ms.Node(ctx, ref)
+	if err != nil {
+		return n, err
+	}
+	n.Description.TLSInfo = ms.tlsInfo(ctx)
+	return n, nil
+}
+
+// Node is NodeInspect without the certificate authority, whose decoding takes longer than all else.
+func (ms *Members) Node(ctx context.Context, ref string) (swarm.Node, error) {
 	m, err := ms.Member(ref)
 	if err != nil {
 		return swarm.Node{}, err
 	}
-	nodes, err := ms.swarmNodes(ctx, []cluster.Member{m}, ms.tlsInfo(ctx))
+	nodes, err := ms.swarmNodes(ctx, []cluster.Member{m}, swarm.TLSInfo{})
 	if err != nil {
 		return swarm.Node{}, ms.cfg.Quorum.Explain("inspect node "+m.Name, err)
 	}
