@@ -123,7 +123,7 @@ func (in *Inspector) ContainerInspect(
 	requestServicePorts(&r, in.servicePorts(&s, &st))
 
 	if size {
-		own, whole := in.containerSizes(ctx, &s)
+		own, whole := in.containerSizes(ctx, &s, map[string]int64{})
 		r.SizeRw, r.SizeRootFs = &own, &whole
 	}
 	return r, nil
@@ -213,15 +213,20 @@ func endpointSettings(s *container.Spec, st *state.Status, names networkNames) m
 	return out
 }
 
-// containerSizes returns the size of a container's own layer, and that plus its image's; -1 if unknown.
-func (in *Inspector) containerSizes(ctx context.Context, s *container.Spec) (own, whole int64) {
+// containerSizes returns the size of a container's own layer, and that plus its image's; -1 if unknown. imageSizes remembers
+// the images by their IDs, because most containers of a list share a few.
+func (in *Inspector) containerSizes(ctx context.Context, s *container.Spec, imageSizes map[string]int64) (own, whole int64) {
 	own, err := in.files.Usage(ctx, s.ID)
 	if err != nil {
 		return -1, -1
 	}
-	img, err := in.images.Image(ctx, s.ImageID)
-	if err != nil {
-		return own, -1
+
+	if _, isKnown := imageSizes[s.ImageID]; !isKnown {
+		img, err := in.images.Image(ctx, s.ImageID)
+		if err != nil {
+			return own, -1
+		}
+		imageSizes[s.ImageID] = img.Size
 	}
-	return own, own + img.Size
+	return own, own + imageSizes[s.ImageID]
 }

@@ -51,6 +51,7 @@ func (in *Inspector) ContainerList(ctx context.Context, o api.ListOptions) ([]mo
 
 	links := in.containers.LinkNames()
 	networks := in.networkNames(ctx)
+	imageSizes := map[string]int64{}
 	out := []mobycontainer.Summary{}
 	for _, c := range in.containers.All() {
 		s, st := c.Spec(), c.Status()
@@ -61,7 +62,7 @@ func (in *Inspector) ContainerList(ctx context.Context, o api.ListOptions) ([]mo
 		sum := in.summary(&s, &st, networks)
 		sum.Names = append(sum.Names, links[s.ID]...)
 		if o.Size {
-			sum.SizeRw, sum.SizeRootFs = in.containerSizes(ctx, &s)
+			sum.SizeRw, sum.SizeRootFs = in.containerSizes(ctx, &s, imageSizes)
 		}
 		out = append(out, sum)
 		if o.Limit > 0 && len(out) == o.Limit {
