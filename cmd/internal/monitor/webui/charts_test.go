@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -45,10 +44,13 @@ func TestMarkOfAnExit(t *testing.T) {
 		if !strings.HasSuffix(got, want) {
 			t.Errorf("%s: got %q, want %q", path, got, want)
 		}
-		if *folder != "" && path != "/" {
-			p.Eval(`document.querySelector("#events summary").click()`, nil)
-			write(t, filepath.Join(*folder, "exit.png"), p.Picture(true))
+		if path == "/" {
+			continue
 		}
+
+		p.Eval(`document.querySelector("#events summary").click()`, nil)
+		wantText(t, p, `loadCharts().then(() => "open after a refresh: " + document.querySelector("#events details").open)`, "true")
+		savePicture(t, p, "exit")
 	}
 }
 

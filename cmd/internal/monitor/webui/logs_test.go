@@ -39,6 +39,7 @@ func TestFoundLineOpensWithItsSurroundings(t *testing.T) {
 	if !strings.Contains(got, found.Text) || !strings.HasSuffix(got, trace.Text) {
 		t.Errorf("the lines around it are %q", got)
 	}
+	wantText(t, p, `followLogs().then(() => "open after a refresh: " + document.querySelector("#lines details").open)`, "true")
 }
 
 func TestLogPagesHaveEveryLineOnce(t *testing.T) {

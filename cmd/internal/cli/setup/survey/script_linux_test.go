@@ -98,14 +98,27 @@ func TestScriptAsksForRuncBesideAnOldCrun(t *testing.T) {
 }
 
 func TestScriptFindsComposeProjects(t *testing.T) {
-	const setUp = `mount -t tmpfs none /var/lib
+	const setUp = `mount -t tmpfs none /var; mount -t tmpfs none /run; mkdir /var/lib
 [ ! -d /etc/docker ] || mount -t tmpfs none /etc/docker
+echo $$ >/run/docker.pid
 add() {
-	mkdir -p /var/lib/docker/containers/$1
-	printf '{"State":{"Running":%s},"Config":{"Labels":{"com.docker.compose.project":"%s"}}}' $2 $3 >/var/lib/docker/containers/$1/config.v2.json
+	mkdir -p $dir/containers/$1
+	printf '{"State":{"Running":%s},"Config":{"Labels":{"com.docker.compose.project":"%s"}}}' $2 $3 >$dir/containers/$1/config.v2.json
 }
 add 1 true wiki; add 2 true shop; add 3 true shop; add 4 false blog`
-	if got := surveyAfter(t, setUp, "unshare", "--mount").ComposeProjects; !slices.Equal(got, []string{"shop", "wiki"}) {
-		t.Errorf("got %q", got)
+
+	for dir, flags := range map[string]string{
+		"/var/lib/docker":                        "",
+		"/var/snap/docker/common/var-lib-docker": "",
+		"/var/chosen":                            "--debug --data-root /var/chosen",
+		"/var/joined":                            "--data-root=/var/joined --debug",
+	} {
+		t.Run(filepath.Base(dir), func(t *testing.T) {
+			asDockerd := "exec sh -s dockerd " + flags // gives the script's own shell the command line of Docker's daemon
+			got := surveyAfter(t, "dir="+dir+"\n"+setUp, "unshare", "--mount", "sh", "-c", asDockerd).ComposeProjects
+			if !slices.Equal(got, []string{"shop", "wiki"}) {
+				t.Errorf("got %q", got)
+			}
+		})
 	}
 }
