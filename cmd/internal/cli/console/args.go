@@ -1,9 +1,7 @@
 package console
 
 import (
-	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -56,40 +54,3 @@ func wanted(low, high int) string {
 	}
 	return fmt.Sprintf("%d to %d arguments", low, high)
 }
-
-// EachError calls do for every name, as docker does for commands that take several objects. It prints each name that
-// succeeded and each error, and returns an error that lists the failed names.
-func (c *Console) EachError(names []string, what string, do func(name string) error) error {
-	var failed []string
-	for i, n := range names {
-		err := do(n)
-		if errors.As(err, &quiet{}) {
-			continue
-		}
-		if err != nil && len(names) == 1 {
-			return Exit(1, err) // no summary is needed
-		}
-		if err != nil {
-			fmt.Fprintln(c.Err, c.ExplainOne(err, names, i))
-			failed = append(failed, n)
-			continue
-		}
-		fmt.Fprintln(c.Out, n)
-	}
-
-	if len(failed) == 0 {
-		return nil
-	}
-	return Exit(1, fmt.Errorf("failed to %s: %s", what, strings.Join(failed, ", ")))
-}
-
-// ExplainOne is Explain for the failure of one among several names. No other request may have failed since.
-func (c *Console) ExplainOne(err error, names []string, i int) string {
-	return c.explain(err, slices.Concat(names[:i], names[i+1:]))
-}
-
-// quiet is an error that EachError neither prints nor counts.
-type quiet struct{ error }
-
-// Quiet marks err as harmless, as with --force. EachError then prints neither the name nor the error.
-func Quiet(err error) error { return quiet{err} }

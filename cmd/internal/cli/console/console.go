@@ -15,7 +15,7 @@ import (
 	"regexp"
 	"runtime"
 	"strings"
-	"sync/atomic"
+	"sync"
 
 	"github.com/docker/cli/cli/config/configfile"
 	"github.com/docker/cli/cli/streams"
@@ -23,13 +23,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/api/advice"
-	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/cli/dial"
 	"github.com/minictl/minictl/cmd/internal/cli/protocolguard"
 	"github.com/minictl/minictl/cmd/internal/cli/requester"
 )
 
-// Console is the environment of one invocation. Its methods are not safe for concurrent use.
+// Console is the environment of one invocation. Its methods are not safe for concurrent use, unless they say so.
 type Console struct {
 	In  *streams.In
 	Out *streams.Out
@@ -47,21 +46,22 @@ type Console struct {
 	// Guard refuses changes through the wrong daemon. It covers the nodes too, since a daemon reaches only its like.
 	Guard *protocolguard.Guard
 
-	target        *dial.Target              // of the daemon, once it has a client
+	target        *dial.Target // of the daemon, once it has a client
+	makingClient  sync.Mutex
 	clients       map[string]*client.Client // by node
 	config        *configfile.ConfigFile
-	broken        error                            // why config could not be read
-	warnedHelpers map[string]bool                  // missing credential helpers already reported
-	lines         *bufio.Reader                    // buffers In for Ask
-	transfers     *transferLine                    // see WithProgress
-	lastRefusal   *atomic.Pointer[apierror.Detail] // see noteRefusal
+	broken        error           // why config could not be read
+	warnedHelpers map[string]bool // missing credential helpers already reported
+	lines         *bufio.Reader   // buffers In for Ask
+	transfers     *transferLine   // see WithProgress
+	lastRefusal   *refusalNote    // see noteRefusal
 }
 
 // New returns a Console on the given streams, and detects whether they are terminals.
 func New(in io.ReadCloser, out, err io.Writer) *Console {
 	c := &Console{
 		In: streams.NewIn(in), Out: streams.NewOut(out), Err: streams.NewOut(err),
-		clients: map[string]*client.Client{}, lastRefusal: new(atomic.Pointer[apierror.Detail]), Guard: new(protocolguard.Guard),
+		clients: map[string]*client.Client{}, lastRefusal: new(refusalNote), Guard: new(protocolguard.Guard),
 		transfers: new(transferLine),
 	}
 	c.Daemon.Warn = func(text string) { c.Warn([]string{text}) }
@@ -104,7 +104,14 @@ func (c *Console) Local() bool { return c.Daemon.Node == "" && strings.HasPrefix
 func (c *Console) Client() (*client.Client, error) { return c.ClientOn(c.Daemon.Node) }
 
 // ClientOn returns the client of a node's daemon, whatever --node says. "" stands for the daemon that the others are reached through.
+// It is safe for concurrent use.
 func (c *Console) ClientOn(node string) (*client.Client, error) {
+	c.makingClient.Lock()
+	defer c.makingClient.Unlock()
+	return c.clientOn(node)
+}
+
+func (c *Console) clientOn(node string) (*client.Client, error) {
 	if cl := c.clients[node]; cl != nil {
 		return cl, nil
 	}
@@ -115,7 +122,7 @@ func (c *Console) ClientOn(node string) (*client.Client, error) {
 	}
 
 	if node != "" {
-		daemon, err := c.ClientOn("")
+		daemon, err := c.clientOn("")
 		if err != nil {
 			return nil, err
 		}

@@ -1,11 +1,13 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -16,16 +18,29 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/shellword"
 )
 
+// refusalNote holds the detail of the latest refusal.
+type refusalNote = atomic.Pointer[apierror.Detail]
+
+// refusalKey is the context key for the refusalNote of requests that run beside others.
+type refusalKey struct{}
+
+// refusalNoteFor returns where the refusals of a context's requests are noted.
+func (c *Console) refusalNoteFor(ctx context.Context) *refusalNote {
+	own, _ := ctx.Value(refusalKey{}).(*refusalNote)
+	return cmp.Or(own, c.lastRefusal)
+}
+
 // noteRefusal remembers the detail of a daemon's latest 404, 409 or refusal with a code. The errors of docker's client have no headers.
 func (c *Console) noteRefusal(r *http.Response) {
 	if r.StatusCode == http.StatusNotFound || r.StatusCode == http.StatusConflict || r.Header.Get(api.CodeHeader) != "" {
-		c.lastRefusal.Store(&apierror.Detail{Code: api.Code(r.Header.Get(api.CodeHeader)), Hosts: r.Header.Values(api.ElsewhereHeader)})
+		detail := &apierror.Detail{Code: api.Code(r.Header.Get(api.CodeHeader)), Hosts: r.Header.Values(api.ElsewhereHeader)}
+		c.refusalNoteFor(r.Request.Context()).Store(detail)
 	}
 }
 
-// IsMissingContainer reports whether the latest request has failed with err because the host lacks the container that it named.
-func (c *Console) IsMissingContainer(err error) bool {
-	noted := c.lastRefusal.Load()
+// IsMissingContainer reports whether the latest request of ctx has failed with err because the host lacks the container that it named.
+func (c *Console) IsMissingContainer(ctx context.Context, err error) bool {
+	noted := c.refusalNoteFor(ctx).Load()
 	return errdefs.IsNotFound(err) && noted != nil && noted.Code == api.CodeNoSuchContainer
 }
 

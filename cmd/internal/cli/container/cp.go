@@ -80,7 +80,7 @@ func runCp(ctx context.Context, c *console.Console, from, to string, o cpOptions
 
 	return onContainerHost(ctx, c, cmp.Or(source, target), func(cl *client.Client, ref string) error {
 		// An archive from stdin can be read only once, so the host must be right before the copy begins.
-		if _, err := cl.ContainerInspect(ctx, ref, client.ContainerInspectOptions{}); c.IsMissingContainer(err) {
+		if _, err := cl.ContainerInspect(ctx, ref, client.ContainerInspectOptions{}); c.IsMissingContainer(ctx, err) {
 			return err
 		}
 

@@ -53,7 +53,7 @@ func newStopCommand(c *console.Console) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return withEachLasting(cmd, c, refs, func(ctx context.Context, cl *client.Client, ref string) error {
+		return stopEach(cmd, c, refs, func(ctx context.Context, cl *client.Client, ref string) error {
 			_, err := cl.ContainerStop(ctx, ref, client.ContainerStopOptions{Signal: o.signal, Timeout: t})
 			return err
 		})
@@ -71,7 +71,7 @@ func newRestartCommand(c *console.Console) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return withEachLasting(cmd, c, refs, func(ctx context.Context, cl *client.Client, ref string) error {
+		return startEach(cmd, c, refs, func(ctx context.Context, cl *client.Client, ref string) error {
 			_, err := cl.ContainerRestart(ctx, ref, client.ContainerRestartOptions{Signal: o.signal, Timeout: t})
 			return err
 		})
@@ -85,7 +85,7 @@ func newKillCommand(c *console.Console) *cobra.Command {
 		"  minictl kill web1\n  minictl kill -s HUP web1", complete.Containers(c, false))
 	cmd.Flags().StringVarP(&signal, "signal", "s", "", "Signal to send to the container")
 	cmd.RunE = func(cmd *cobra.Command, refs []string) error {
-		return withEachLasting(cmd, c, refs, func(ctx context.Context, cl *client.Client, ref string) error {
+		return stopEach(cmd, c, refs, func(ctx context.Context, cl *client.Client, ref string) error {
 			_, err := cl.ContainerKill(ctx, ref, client.ContainerKillOptions{Signal: signal})
 			return err
 		})
@@ -104,7 +104,7 @@ func newRemoveCommand(c *console.Console) *cobra.Command {
 	fs.BoolVarP(&o.RemoveLinks, "link", "l", false, "Remove the specified link")
 
 	cmd.RunE = func(cmd *cobra.Command, refs []string) error {
-		return withEach(cmd, c, refs, "remove containers", func(ctx context.Context, _ *client.Client, ref string) error {
+		return c.EachAtOnce(cmd.Context(), refs, "remove containers", func(ctx context.Context, ref string) error {
 			err := onContainerHost(ctx, c, ref, func(cl *client.Client, ref string) error {
 				_, err := cl.ContainerRemove(ctx, ref, o)
 				return err

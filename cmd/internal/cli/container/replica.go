@@ -67,7 +67,7 @@ func onCheckedHost(
 	}
 
 	err = do(cl, ref)
-	if !c.IsMissingContainer(err) || c.Daemon.Node != "" { // if anything else is missing, an exec may have run already
+	if !c.IsMissingContainer(ctx, err) || c.Daemon.Node != "" { // if anything else is missing, an exec may have run already
 		return err
 	}
 	tasks := findTasks(ctx, cl, ref)
@@ -89,7 +89,7 @@ func onCheckedHost(
 	}
 	err = do(cl, task.Status.ContainerStatus.ContainerID)
 	labels := task.Spec.ContainerSpec.Labels
-	if c.IsMissingContainer(err) && task.Labels[api.LabelLasting] == "true" { // as after a prune
+	if c.IsMissingContainer(ctx, err) && task.Labels[api.LabelLasting] == "true" { // as after a prune
 		return apierror.New(console.ErrContainerRemoved, "the container of %s has been removed: for a new one, run `minictl compose -p %s start %s`",
 			ref, labels[api.LabelComposeProject], labels[api.LabelComposeService])
 	}
@@ -152,15 +152,23 @@ func withLocated(c *console.Console, do func(context.Context, *client.Client, []
 // containerFunc acts on one container.
 type containerFunc func(ctx context.Context, cl *client.Client, ref string) error
 
-// withEachLocated is withEach for containers and replicas.
+// withEachLocated calls do for containers and replicas, all at once.
 func withEachLocated(cmd *cobra.Command, c *console.Console, refs []string, do containerFunc) error {
-	return withEach(cmd, c, refs, cmd.Name()+" containers", func(ctx context.Context, _ *client.Client, ref string) error {
+	return c.EachAtOnce(cmd.Context(), refs, cmd.Name()+" containers", func(ctx context.Context, ref string) error {
 		return onContainerHost(ctx, c, ref, func(cl *client.Client, ref string) error { return do(ctx, cl, ref) })
 	})
 }
 
-// withEachLasting is withEachLocated for the commands that stop or start a container.
-func withEachLasting(cmd *cobra.Command, c *console.Console, refs []string, do containerFunc) error {
+// stopEach is withEachLocated for the commands that stop a container.
+func stopEach(cmd *cobra.Command, c *console.Console, refs []string, do containerFunc) error {
+	return c.EachAtOnce(cmd.Context(), refs, cmd.Name()+" containers", func(ctx context.Context, ref string) error {
+		return onLastingContainerHost(ctx, c, cmd.Name(), ref, func(cl *client.Client, ref string) error { return do(ctx, cl, ref) })
+	})
+}
+
+// startEach is stopEach for the commands that start a container. Like docker it takes one after the other, since a container may need
+// an earlier one.
+func startEach(cmd *cobra.Command, c *console.Console, refs []string, do containerFunc) error {
 	return withEach(cmd, c, refs, cmd.Name()+" containers", func(ctx context.Context, _ *client.Client, ref string) error {
 		return onLastingContainerHost(ctx, c, cmd.Name(), ref, func(cl *client.Client, ref string) error { return do(ctx, cl, ref) })
 	})

@@ -56,7 +56,7 @@ func startDetached(ctx context.Context, cl followClient, c *console.Console, ref
 // runStart starts containers without waiting. With -a or -i it follows a single container, as run does.
 func runStart(cmd *cobra.Command, c *console.Console, o startOptions, refs []string) error {
 	if !o.attach && !o.interactive {
-		return withEachLasting(cmd, c, refs, func(ctx context.Context, cl *client.Client, ref string) error {
+		return startEach(cmd, c, refs, func(ctx context.Context, cl *client.Client, ref string) error {
 			return startDetached(ctx, cl, c, ref)
 		})
 	}
