@@ -48,6 +48,7 @@ func TestSeveralContainersAreStoppedAtOnce(t *testing.T) {
 
 func TestEachOfSeveralContainersHasItsOwnRefusal(t *testing.T) {
 	far := clitest.Start(t)
+	far.Handle("HEAD /_ping", func(http.ResponseWriter, *http.Request) { t.Error("a replica's host was asked for its version") })
 	far.Handle("POST /containers/{id}/stop", answerTogether(t, 2, clitest.Empty(http.StatusNoContent)))
 
 	const replica = `"NodeID": "h2", "Labels": {"` + api.LabelLasting + `": "true"},

@@ -47,12 +47,7 @@ func (c *Console) EachAtOnce(ctx context.Context, names []string, what string, d
 		return c.EachError(names, what, func(name string) error { return do(ctx, name) })
 	}
 
-	// A daemon out of reach is tried only once.
-	cl, err := c.Client()
-	if err != nil {
-		return err
-	}
-	if _, err := cl.Ping(ctx, client.PingOptions{NegotiateAPIVersion: true}); err != nil {
+	if err := c.greetDaemon(ctx); err != nil {
 		return err
 	}
 
@@ -82,6 +77,20 @@ func (c *Console) EachAtOnce(ctx context.Context, names []string, what string, d
 		c.lastRefusal.Store(one.refusal.Load())
 		return one.err
 	})
+}
+
+// greetDaemon does once what each of many concurrent changes would begin with: it reaches the daemon, learns its version, and checks
+// its protocol.
+func (c *Console) greetDaemon(ctx context.Context) error {
+	cl, err := c.Client()
+	if err != nil {
+		return err
+	}
+	if _, err := cl.Ping(ctx, client.PingOptions{NegotiateAPIVersion: true}); err != nil {
+		return err
+	}
+	c.APIVersion = cl.ClientVersion() // the hosts of a cluster run one release
+	return c.Guard.Check(ctx, cl.Dialer())
 }
 
 // ExplainOne is Explain for the failure of one among several names. No other request may have failed since.
