@@ -46,8 +46,8 @@ type Console struct {
 	// Guard refuses changes through the wrong daemon. It covers the nodes too, since a daemon reaches only its like.
 	Guard *protocolguard.Guard
 
-	target        *dial.Target // of the daemon, once it has a client
-	makingClient  sync.Mutex
+	target        *dial.Target              // of the daemon, once it has a client
+	makingClient  *sync.Mutex               // guards clients, which the copies of a Console share
 	clients       map[string]*client.Client // by node
 	config        *configfile.ConfigFile
 	broken        error           // why config could not be read
@@ -62,7 +62,7 @@ func New(in io.ReadCloser, out, err io.Writer) *Console {
 	c := &Console{
 		In: streams.NewIn(in), Out: streams.NewOut(out), Err: streams.NewOut(err),
 		clients: map[string]*client.Client{}, lastRefusal: new(refusalNote), Guard: new(protocolguard.Guard),
-		transfers: new(transferLine),
+		transfers: new(transferLine), makingClient: new(sync.Mutex),
 	}
 	c.Daemon.Warn = func(text string) { c.Warn([]string{text}) }
 	return c
