@@ -15,9 +15,14 @@ import (
 // succeeded and each error, and returns an error that lists the failed names.
 func (c *Console) EachError(names []string, what string, do func(name string) error) error {
 	var failed []string
+	var interruption error
 	for i, n := range names {
 		err := do(n)
 		if errors.As(err, &quiet{}) {
+			continue
+		}
+		if errors.Is(err, context.Canceled) { // no failure: the daemon may go on with the request
+			interruption = err
 			continue
 		}
 		if err != nil && len(names) == 1 {
@@ -31,8 +36,8 @@ func (c *Console) EachError(names []string, what string, do func(name string) er
 		fmt.Fprintln(c.Out, n)
 	}
 
-	if len(failed) == 0 {
-		return nil
+	if interruption != nil || len(failed) == 0 {
+		return interruption
 	}
 	return Exit(1, fmt.Errorf("failed to %s: %s", what, strings.Join(failed, ", ")))
 }
