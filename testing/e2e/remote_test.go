@@ -283,7 +283,9 @@ func TestRemoteIPAM(t *testing.T) {
 	fails(t, h, 125, `plugin third refuses IpamDriver.RequestAddress: 10.5.0.200 is taken`, "run", "--rm", "--name", "box4", "--mac-address", "02:00:00:00:00:0a", "--network", "net2", "--ip", "10.5.0.200", "busybox", "true")
 	fails(t, h, 1, `plugin third refuses IpamDriver.RequestPool: pool 10.5.0.0/24 is taken`, "network", "create", "--ipam-driver", "third", "--subnet", "10.5.0.0/24", "net3")
 	fails(t, h, 1, `plugin "nosuch" not found`, "network", "create", "--ipam-driver", "nosuch", "net3")
-	h.MustMinictl("rm", "-f", "box1", "box2", "box3")
+	for _, name := range []string{"box1", "box2", "box3"} { // one by one, since the order of the plugin's calls is compared
+		h.MustMinictl("rm", "-f", name)
+	}
 	h.MustMinictl("network", "rm", "net1")
 	h.MustMinictl("network", "rm", "net2")
 	calls := sandboxKey.ReplaceAllString(p.heard(), "SANDBOX") + "\n"
