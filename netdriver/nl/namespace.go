@@ -52,7 +52,7 @@ func onThread(target *os.File, fn func() error) error {
 	return err
 }
 
-// openNS opens a namespace's file.
+// openNS opens a namespace's file. A plain file, as just before a namespace is mounted and after it is unmounted, counts as not found.
 func openNS(path string) (*os.File, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -60,6 +60,12 @@ func openNS(path string) (*os.File, error) {
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open network namespace: %w", err)
+	}
+
+	var fs unix.Statfs_t
+	if unix.Fstatfs(int(f.Fd()), &fs) == nil && fs.Type != unix.NSFS_MAGIC {
+		f.Close()
+		return nil, fmt.Errorf("open network namespace %s: %w", path, errdefs.ErrNotFound)
 	}
 	return f, nil
 }
