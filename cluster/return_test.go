@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"net"
 	"net/netip"
 	"strings"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/feature/encryption"
 	"github.com/minictl/minictl/cluster/feature/readmit"
+	"github.com/minictl/minictl/cluster/network/transport"
 	"github.com/minictl/minictl/cluster/store"
 )
 
@@ -278,5 +280,39 @@ func TestAdvertise(t *testing.T) {
 		agree(t, a, w, home)
 		eventually(t, "the records follow", func() bool { return recordOf(w, a).Addr == a.addr && recordOf(home, a).Addr == a.addr })
 		talk(t, a, w, home)
+	})
+}
+
+// cuttingWire closes the next connections to an address as soon as they are open.
+type cuttingWire struct {
+	transport.Network
+	to   string
+	cuts *atomic.Int32
+}
+
+func (w cuttingWire) Dial(ctx context.Context, from netip.Addr, to string) (net.Conn, error) {
+	conn, err := w.Network.Dial(ctx, from, to)
+	if err == nil && to == w.to && w.cuts.Add(-1) >= 0 {
+		conn.Close()
+	}
+	return conn, err
+}
+
+func TestFindOutlastsTheClosingOfOldConnections(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		a := newEncrypted(t, "a")
+		moved := netip.AddrPortFrom(a.addr.Addr(), a.addr.Port()+10)
+		var cuts atomic.Int32
+		cuts.Store(2)
+		home := newHostAt(t, "home", newHome(), 10)
+		home.cfg.Network = cuttingWire{home.cfg.Network, moved.String(), &cuts}
+		home.reopen(t)
+		home.dialOut(t, Worker, a)
+
+		a.addr = moved
+		must(t, a.Membership.Advertise(t.Context(), InitOptions{Advertise: moved}))
+		pass(time.Second)
+		must(t, home.Recovery.Find(t.Context(), "a", moved.String()))
+		agree(t, a, home)
 	})
 }

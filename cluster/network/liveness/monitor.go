@@ -41,6 +41,8 @@ type Network interface {
 	ScaleTimeoutFor(id node.ID, onLAN time.Duration) time.Duration
 	// Drop closes all connections with a member, so that calls to it fail instead of timing out.
 	Drop(id node.ID)
+	// DropFormer does so for a member that has moved, but keeps the connections to its current address.
+	DropFormer(id node.ID, current netip.AddrPort)
 }
 
 // Change reports a member's new state. Was equals Now if the member was already down, and probes have confirmed that or
@@ -224,7 +226,7 @@ func (m *Monitor) follow(en *entry, addr netip.AddrPort) {
 		nodes, _ := m.net.Others()
 		recordHasChanged := former.IsValid() && nodes[id].Addr != former
 		if isSilent || recordHasChanged {
-			m.net.Drop(id)
+			m.net.DropFormer(id, addr)
 		}
 	})
 }

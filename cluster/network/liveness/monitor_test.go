@@ -129,6 +129,7 @@ func (p *pair) Exchange(context.Context, node.ID) error {
 
 func (*pair) Detour(node.ID) Detour                                    { return Detour{} }
 func (*pair) ScaleTimeoutFor(_ node.ID, d time.Duration) time.Duration { return d }
+func (p *pair) DropFormer(id node.ID, _ netip.AddrPort)                { p.Drop(id) }
 func (p *pair) Drop(node.ID)                                           { p.locked(func() { p.drops++ }) }
 
 func TestRumorCostsNoConnection(t *testing.T) {

@@ -91,6 +91,12 @@ func (e evidence) Drop(id node.ID) {
 	}
 }
 
+func (e evidence) DropFormer(id node.ID, current netip.AddrPort) {
+	if s := e.Session(); s != nil {
+		s.Transport.DropFormer(string(id), current)
+	}
+}
+
 // Digests supplies and receives the hashes by which gossip compares the members' lists of container names and
 // addresses; see gossip.Layer.
 type Digests interface {

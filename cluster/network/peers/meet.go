@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"time"
@@ -17,7 +18,7 @@ func (s *Session) Meet(ctx context.Context, id node.ID, at netip.AddrPort) error
 	was, _ := s.peers.recorded(id)
 
 	for {
-		if _, err := s.Gossip.Join(ctx, []gossip.Peer{{ID: string(id), Addr: at}}); err != nil {
+		if err := s.exchange(ctx, gossip.Peer{ID: string(id), Addr: at}); err != nil {
 			return err
 		}
 
@@ -27,4 +28,23 @@ func (s *Session) Meet(ctx context.Context, id node.ID, at netip.AddrPort) error
 			return nil
 		}
 	}
+}
+
+// exchange repeats an exchange that has failed. A host closes all its connections to a member, also the newest, when its link to the
+// old address ends and when it takes the member for dead. Either can happen during an exchange.
+func (s *Session) exchange(ctx context.Context, with gossip.Peer) error {
+	const attempts = 3
+
+	var last error
+	for range attempts {
+		_, err := s.Gossip.Join(ctx, []gossip.Peer{with})
+		if err == nil {
+			return nil
+		}
+		if ctx.Err() != nil {
+			return cmp.Or(last, err) // an earlier error has the cause
+		}
+		last = err
+	}
+	return last
 }

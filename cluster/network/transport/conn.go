@@ -14,7 +14,7 @@ type Conn struct {
 	Run  string // of an incoming connection: random, and new each time the peer opens its port
 
 	below    net.Conn // the TCP connection or multiplexed stream, without TLS
-	listens  string   // the address at which the peer listens
+	listens  string   // the address at which the peer listens; empty for a stream
 	hello    *hello   // the peer's first message; nil unless the connection is incoming
 	protocol Protocol
 	owner    *Transport

@@ -199,6 +199,21 @@ func TestAMembersNewRouteEndsItsOldConnection(t *testing.T) {
 	})
 }
 
+func TestDropFormerKeepsTheCurrentAddress(t *testing.T) {
+	withPair(t, func(t *testing.T, _ *lan, a, b *Transport) {
+		greet(t, a, b, RPC)
+
+		a.DropFormer(b.id(), b.Addr())
+		if err := a.Ping(t.Context(), b.id()); err != nil {
+			t.Errorf("the connection to the current address: %v", err)
+		}
+		a.DropFormer(b.id(), netip.MustParseAddrPort("192.0.2.1:7946"))
+		if a.Ping(t.Context(), b.id()) == nil {
+			t.Error("the connection to a former address is still open")
+		}
+	})
+}
+
 func TestAHandshakeThatEndsAfterCloseIsDropped(t *testing.T) {
 	withPair(t, func(t *testing.T, _ *lan, a, b *Transport) {
 		c, err := a.Dial(t.Context(), b.id(), Shared)

@@ -496,17 +496,30 @@ func (t *Transport) adopt(c *Conn) bool {
 // Drop closes all connections with a node: it has left, or its host is dead and they would only time out. With
 // protocols, it closes only theirs.
 func (t *Transport) Drop(id string, only ...Protocol) {
+	t.drop(id,
+		func(c *Conn) bool { return len(only) == 0 || slices.Contains(only, c.protocol) },
+		func(net.Conn) bool { return len(only) == 0 })
+}
+
+// DropFormer closes the connections with a node that has moved, except those that already use its current address.
+func (t *Transport) DropFormer(id string, current netip.AddrPort) {
+	t.drop(id,
+		func(c *Conn) bool { return c.listens != "" && c.listens != current.String() }, // a stream ends with its connection
+		func(handshake net.Conn) bool { return handshake.RemoteAddr().String() != current.String() })
+}
+
+func (t *Transport) drop(id string, dropsConn func(*Conn) bool, dropsHandshake func(net.Conn) bool) {
 	t.mu.Lock()
 	var drop []*Conn
 	for c := range t.conns {
-		if c.Peer == id && (len(only) == 0 || slices.Contains(only, c.protocol)) {
+		if c.Peer == id && dropsConn(c) {
 			drop = append(drop, c)
 		}
 	}
 
 	var handshakes []net.Conn
 	for c, to := range t.raw {
-		if to == id && len(only) == 0 {
+		if to == id && dropsHandshake(c) {
 			handshakes = append(handshakes, c)
 		}
 	}
