@@ -45,6 +45,44 @@ func TestBackupSavesOnlyWhatHasChanged(t *testing.T) {
 	wantMatch(t, "the volumes", h.MustMinictl("service", "exec", "notes_store", "cat", "/data/rows", "/wal/log"), "^second\nfirst\n$")
 }
 
+// watchedRestic notes each command in /usr/local/bin/runs. The batch with the volume v1 waits until the one with v4 has started, and
+// then fails if /usr/local/bin/fail exists.
+const watchedRestic = `#!/bin/sh
+bin=/usr/local/bin
+echo $1 >> $bin/runs
+case "$*" in
+*" volume-v1.tar"*) read started < $bin/second; test -e $bin/fail && exit 1 ;;
+*" volume-v4.tar"*) echo > $bin/second ;;
+esac
+exec $bin/real-restic "$@"
+`
+
+// TestResticRunsOverlapAndAreFew saves two batches of three volumes each.
+func TestResticRunsOverlapAndAreFew(t *testing.T) {
+	tier.CI(t)
+	t.Parallel()
+	o := newOffsite(t)
+	h := o.newCluster(lab.New(t), "host1")
+	o.typeOn(h, 0, `Created`, o.initArgs("--every 0")...)
+	o.write("watched", watchedRestic)
+	o.script(h, `for i in 1 2 3 4 5 6; do
+			minictl volume create v$i
+			yes v$i | head -c 12000000 > /var/lib/minictl/volumes/v$i/_data/rows
+			minictl volume copy v$i
+		done
+		bin=/usr/local/bin; mv $bin/restic $bin/real-restic; install watched $bin/restic; mkfifo $bin/second; touch $bin/fail`)
+
+	o.typeOn(h, 1, `back up volume v1 and 2 more`, "backup now")
+	wantMatch(t, "the backups after a batch has failed", h.MustMinictl("backup", "ls", "-q"), `^$`)
+	o.script(h, "rm /usr/local/bin/fail")
+	o.typeOn(h, 0, `Saved backup`, "backup now")
+
+	o.script(h, "rm /usr/local/bin/runs")
+	o.typeOn(h, 0, ``, "backup restore v2 --as restored")
+	wantMatch(t, "restic's runs", o.script(h, "grep -v version /usr/local/bin/runs | xargs"), `^snapshots dump dump\n$`)
+	o.script(h, "cd /var/lib/minictl/volumes; cmp v2/_data/rows restored/_data/rows")
+}
+
 // TestBackupOfManyVolumes backs up and restores more volumes than a host allows streams, on hosts with little memory. Their copies are on
 // the host that does not run restic, and some are replaced every ten seconds.
 func TestBackupOfManyVolumes(t *testing.T) {

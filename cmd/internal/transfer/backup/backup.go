@@ -68,6 +68,7 @@ type Backups struct {
 	// writing is held during a backup or a check. A restore holds restoring instead, so that it need not wait for
 	// either. The removal of old backups holds both locks.
 	writing, restoring slot
+	lastPlan           lastPlan
 }
 
 // New returns a Backups.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/history"
@@ -18,7 +19,7 @@ import (
 // volumes are collected on the disk, and saved as one snapshot.
 //
 // A later backup reuses such a snapshot only if none of its files has changed. The limits keep a batch so small that saving it again
-// takes about as long as starting restic.
+// takes about as long as starting restic. Most of that time only one processor works, so two batches are saved at once.
 
 const (
 	maxBatchedFileSize = 16 << 20
@@ -36,6 +37,10 @@ type batch struct {
 	dir   string
 	files []*dataFile
 	size  int64 // of the files in dir
+
+	saving sync.WaitGroup // has the restic that sets the next two fields
+	saved  restic.Saved
+	err    error
 }
 
 // fitsBatch goes by the size of a volume's data. Its archive can be larger.
@@ -69,36 +74,49 @@ func (b *batch) add(ctx context.Context, file *dataFile) error {
 
 func (b *batch) isFull() bool { return b.size >= fullBatchSize || len(b.files) >= fullBatchFiles }
 
-// clear empties the batch. It also removes what a daemon that was killed has left.
+// clear waits for the batch's restic, and empties the batch. It also removes what a daemon that was killed has left.
 func (b *batch) clear() {
+	b.saving.Wait()
 	_ = os.RemoveAll(b.dir) // only the files in b.files are ever saved
 	b.files, b.size = nil, 0
 }
 
-// saveBatch saves the files of a batch, if it has any, and empties it.
-func (s *saver) saveBatch(ctx context.Context, b *batch) error {
+// startBatch begins to save the files of a batch, if it has any.
+func (s *saver) startBatch(ctx context.Context, b *batch) {
+	if len(b.files) == 0 {
+		return
+	}
+
+	var names []string
+	for _, file := range b.files {
+		names = append(names, file.name)
+	}
+	host, tags := history.Host(s.summary.Cluster), s.tagsOf(b.files...)
+	b.saving.Go(func() {
+		b.saved, b.err = s.saveSnapshot(ctx, func(ctx context.Context) (restic.Saved, error) {
+			return s.repo.SaveFiles(ctx, host, b.dir, names, tags)
+		})
+	})
+}
+
+// finishBatch waits until a batch that was started is saved, and empties it.
+func (s *saver) finishBatch(b *batch) error {
 	if len(b.files) == 0 {
 		return nil
 	}
 	defer b.clear()
 
-	var names []string
-	var dataSize int64
-	for _, file := range b.files {
-		names = append(names, file.name)
-		dataSize += file.size
-	}
-	saved, err := s.saveSnapshot(ctx, func(ctx context.Context) (restic.Saved, error) {
-		return s.repo.SaveFiles(ctx, history.Host(s.summary.Cluster), b.dir, names, s.tagsOf(b.files...))
-	})
-	if err != nil {
-		return fmt.Errorf("back up %s: %w", b.describe(), err)
+	b.saving.Wait()
+	if b.err != nil {
+		return fmt.Errorf("back up %s: %w", b.describe(), b.err)
 	}
 
-	s.added += min(saved.Added, dataSize)
+	var dataSize int64
 	for _, file := range b.files {
+		dataSize += file.size
 		s.finishFile(file)
 	}
+	s.added += min(b.saved.Added, dataSize)
 	return nil
 }
 

@@ -28,10 +28,13 @@ type job struct {
 	snapshots []restic.Snapshot // as open has listed them
 	existing  []history.Backup  // in snapshots
 	listErr   error             // why snapshots may be incomplete
+	planned   *planInput        // of a restore that follows its plan at once; otherwise nil
 	result    result
 }
 
 func (j *job) run(ctx context.Context) error {
+	j.planned = j.lastPlan.takeFor(j.request)
+
 	// These jobs list the snapshots only once they have the lock, because the job before may change which ones the backups share.
 	switch j.Kind {
 	case jobSave:
@@ -122,7 +125,11 @@ func (j *job) open(ctx context.Context) (err error) {
 	})
 	defer slow.Stop()
 
-	j.snapshots, err = j.repo.Snapshots(ctx, history.Tag)
+	if j.planned != nil {
+		j.snapshots = j.planned.snapshots
+	} else {
+		j.snapshots, err = j.repo.Snapshots(ctx, history.Tag)
+	}
 	j.existing = history.List(j.snapshots, j.clusterName())
 	if errors.Is(err, restic.ErrDamaged) {
 		// Continue, because the backups that could be listed may still be usable.

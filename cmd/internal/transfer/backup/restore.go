@@ -90,8 +90,14 @@ func (r *restorer) dump(ctx context.Context, file string, w io.Writer) error {
 
 func (r *restorer) readManifest(ctx context.Context) (err error) {
 	var encoded bytes.Buffer
-	if err := r.dump(ctx, history.ManifestFile, &encoded); err != nil {
+	if r.planned != nil && r.planned.backupID == r.chosen.ID {
+		encoded.Write(r.planned.manifest)
+	} else if err := r.dump(ctx, history.ManifestFile, &encoded); err != nil {
 		return err
+	}
+
+	if r.Kind == jobPlan && r.listErr == nil {
+		r.lastPlan.keep(&planInput{setting: r.Setting, snapshots: r.snapshots, backupID: r.chosen.ID, manifest: encoded.Bytes()})
 	}
 	r.saved, err = site.Decode(encoded.Bytes(), r.cfg.MigrateVolume)
 	return err

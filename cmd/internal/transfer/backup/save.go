@@ -177,10 +177,16 @@ func (s *saver) saveAll(ctx context.Context) (manifestID string, err error) {
 		}
 	}
 
-	small := &batch{dir: filepath.Join(s.cfg.Dir, "batch")}
-	small.clear()
-	defer small.clear()
+	// One batch is filled while the one before is saved.
+	filling, previous := &batch{dir: filepath.Join(s.cfg.Dir, "batch")}, &batch{dir: filepath.Join(s.cfg.Dir, "batch2")}
+	for _, b := range []*batch{filling, previous} {
+		b.clear()
+		defer b.clear()
+	}
+	ctx, stopRestics := context.WithCancel(ctx)
+	defer stopRestics()
 	hasSeveralSmall := len(xslices.Filter(changed, (*dataFile).fitsBatch)) > 1
+	mayOverlap := s.size() < maxSizeForSeveralRestics
 
 	var early *earlyManifest
 	for i, file := range changed {
@@ -188,18 +194,23 @@ func (s *saver) saveAll(ctx context.Context) (manifestID string, err error) {
 		if isLast {
 			failpoint.Reach("backup-last-file")
 		}
-		if isLast && s.size() < maxSizeForEarlyManifest {
+		if isLast && mayOverlap {
 			early = s.startManifest(ctx)
 			defer early.cancel()
 		}
 
 		// A stream takes no disk space and has no limits, and streamFile reports a file that cannot be read.
-		isBatched := hasSeveralSmall && file.fitsBatch() && small.add(ctx, file) == nil
+		isBatched := hasSeveralSmall && file.fitsBatch() && filling.add(ctx, file) == nil
 		if !isBatched {
 			err = s.streamFile(ctx, file)
 		}
-		if err == nil && (isLast || small.isFull()) {
-			err = s.saveBatch(ctx, small)
+		if err == nil && (isLast || filling.isFull()) {
+			s.startBatch(ctx, filling)
+			err = s.finishBatch(previous)
+			filling, previous = previous, filling
+		}
+		if err == nil && (isLast || !mayOverlap) {
+			err = s.finishBatch(previous)
 		}
 		if err != nil {
 			return "", err
