@@ -9,9 +9,11 @@ import (
 	"io"
 	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/network/rpc"
@@ -32,6 +34,8 @@ const (
 	longPassDuration = 30 * time.Second
 	// verifyInterval is how often all blocks of a volume's last snapshot are checked for damage, which later snapshots would inherit.
 	verifyInterval = 24 * time.Hour
+	// maxConcurrentFetches lets the source, which sends one volume at a time, go on while this host syncs the volumes before.
+	maxConcurrentFetches = 4
 )
 
 // incomingSnapshot is the state of a snapshot while this host fetches it.
@@ -40,7 +44,7 @@ type incomingSnapshot struct {
 	repos         []*repository          // locked; in the order of Volumes
 	bases         map[string]baseVersion // by volume name
 	stored        []storedVolume         // each with the version that its latest pass has added
-	bytesReceived int64
+	bytesReceived atomic.Int64
 	report        progressFunc
 }
 
@@ -142,7 +146,7 @@ func (h *Host) receiveSnapshot(ctx context.Context, req storeOrder, report progr
 			h.snapshots.verifyAll(ctx, repo)
 		}
 	}
-	return message{BytesSent: in.bytesReceived, captureResult: captured}, h.pruneFor(ctx, in)
+	return message{BytesSent: in.bytesReceived.Load(), captureResult: captured}, h.pruneFor(ctx, in)
 }
 
 // growthOf returns by how many bytes some volumes have grown since their last snapshot here. Blocks that were rewritten need room too.
@@ -217,20 +221,26 @@ func runLivePasses(pass func() error) error {
 
 // fetchPass adds a version of each volume to its repository. It fails rather than fill the disk.
 func (h *Host) fetchPass(ctx context.Context, in *incomingSnapshot) error {
+	fetches, ctx := errgroup.WithContext(ctx)
+	fetches.SetLimit(maxConcurrentFetches)
 	for i := range in.stored {
-		vol := &in.stored[i]
-		open := func(ctx context.Context) (io.ReadCloser, error) {
-			return streamPass.Open(ctx, h.cfg.Peers, cluster.NodeID(in.PeerID), stepRequest{ID: in.ID, Volume: vol.Name})
-		}
-		err := h.snapshots.receive(ctx, in.Reason, open, func(pass io.ReadCloser) (err error) {
-			reader := &progressReader{ReadCloser: pass, progress: transfer.Progress{Volume: vol.Name, Text: "Copying"}, report: in.report}
-			vol.Version, err = in.bases[vol.Name].repo.Add(reader, vol.Version)
-			in.bytesReceived += reader.progress.Current
-			return err
-		})
-		if err != nil {
-			return fmt.Errorf("volume %s: %w", vol.Name, err)
-		}
+		fetches.Go(func() error { return h.fetchVolume(ctx, in, &in.stored[i]) })
+	}
+	return fetches.Wait()
+}
+
+func (h *Host) fetchVolume(ctx context.Context, in *incomingSnapshot, vol *storedVolume) error {
+	open := func(ctx context.Context) (io.ReadCloser, error) {
+		return streamPass.Open(ctx, h.cfg.Peers, cluster.NodeID(in.PeerID), stepRequest{ID: in.ID, Volume: vol.Name})
+	}
+	err := h.snapshots.receive(ctx, in.Reason, open, func(pass io.ReadCloser) (err error) {
+		reader := &progressReader{ReadCloser: pass, progress: transfer.Progress{Volume: vol.Name, Text: "Copying"}, report: in.report}
+		vol.Version, err = in.bases[vol.Name].repo.Add(reader, vol.Version)
+		in.bytesReceived.Add(reader.progress.Current)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("volume %s: %w", vol.Name, err)
 	}
 	return nil
 }
