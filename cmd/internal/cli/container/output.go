@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/fvbommel/sortorder"
-	"github.com/moby/moby/api/pkg/stdcopy"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
@@ -17,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/inspect"
+	"github.com/minictl/minictl/cmd/internal/cli/stream"
 )
 
 // inspectClient inspects one container.
@@ -104,8 +104,7 @@ func runLogs(ctx context.Context, cl logsClient, out, errs io.Writer, ref string
 		return err
 	}
 
-	_, err = stdcopy.StdCopy(out, errs, lines)
-	return err
+	return stream.Demultiplex(out, errs, lines)
 }
 
 func newPortCommand(c *console.Console) *cobra.Command {

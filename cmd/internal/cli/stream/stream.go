@@ -10,7 +10,6 @@ import (
 	"sync"
 
 	"github.com/docker/cli/cli/streams"
-	"github.com/moby/moby/api/pkg/stdcopy"
 	"github.com/moby/moby/client"
 	"github.com/moby/term"
 )
@@ -114,7 +113,7 @@ func (s *Session) copyOutput() error {
 	if s.TTY {
 		_, err = io.Copy(out, s.Conn.Reader)
 	} else {
-		_, err = stdcopy.StdCopy(out, errs, s.Conn.Reader)
+		err = Demultiplex(out, errs, s.Conn.Reader)
 	}
 	return err
 }
