@@ -86,13 +86,13 @@ var (
 // LooksSecret guesses whether a variable holds a credential: by its name, or because it is a URL with a password.
 func LooksSecret(name, value string) bool {
 	name = strings.ToUpper(name)
-	if describesSecret.MatchString(name) {
+	return (namesSecret.MatchString(name) || isURLWithPassword(value)) && !describesSecret.MatchString(name)
+}
+
+func isURLWithPassword(value string) bool {
+	if !strings.Contains(value, "@") { // which is much faster to tell
 		return false
 	}
-	if namesSecret.MatchString(name) {
-		return true
-	}
-
 	address, err := url.Parse(value)
 	if err != nil {
 		return false
