@@ -265,9 +265,7 @@ func TestAlertsOfOneHost(t *testing.T) {
 	runSick(worker, "remote")
 	r.expect(`(?s)^ERROR: Container remote .*minictl --node host2 logs remote`)
 	fails(t, worker, 1, `not a swarm manager`, "alert", "ls")
-	if files, _, _ := worker.Run(t.Context(), "grep", "-rl", "alert/ops", lab.DataRoot+"/cluster"); files != "" {
-		t.Errorf("the demoted host has an alert in %s", files)
-	}
+	wantNotStored(t, worker, "alert/ops")
 	if log := h.Running().Output(); strings.Contains(log, "/SECRET") || strings.Contains(log, ":SECRET") {
 		t.Error("the daemon has logged a URL")
 	}

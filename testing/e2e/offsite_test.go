@@ -175,8 +175,8 @@ func TestBackupAfterLossOfAllServers(t *testing.T) {
 	shop.write("web/Dockerfile", "FROM busybox\nCOPY index.html /www/\n")
 	shop.run(manager, 0, "minictl env set TOKEN=orchid && minictl deploy && minictl volume create scratch && minictl stack protect")
 	wantMatch(t, "a worker", shop.run(worker, 1, "minictl env get TOKEN"), `manager`)
-	shop.run(worker, 1, "grep -rl stack-env /var/lib/minictl/cluster")
-	shop.run(manager, 1, "grep -rl orchid /var/lib/minictl/cluster")
+	wantNotStored(t, worker, "stack-env")
+	wantNotStored(t, manager, "orchid")
 	sql(manager, "create table orders as select generate_series(1, 1000) n")
 	root := manager.MustMinictl("route", "ca")
 	_, certificate := visitShop(l, laptop, manager, root)
@@ -186,8 +186,8 @@ func TestBackupAfterLossOfAllServers(t *testing.T) {
 	installRestic(t, manager)
 	o.typeOn(manager, 0, `Created a new repository`, o.initArgs("--every", "0")...)
 	o.typeOn(manager, 0, `Left out: volume scratch: it has no copies.*Saved backup`, "backup now")
-	if found, _, code := manager.Run(t.Context(), "grep", "-rlF", "-e", repositoryPassword, "-e", storageKey,
-		"/var/lib/minictl/cluster", manager.Dir()+"/daemon.log"); code != 1 {
+	wantNotStored(t, manager, repositoryPassword, storageKey)
+	if found, _, code := manager.Run(t.Context(), "grep", "-F", "-e", repositoryPassword, "-e", storageKey, manager.Dir()+"/daemon.log"); code != 1 {
 		t.Errorf("grep for the credentials: exit code %d: %s", code, found)
 	}
 

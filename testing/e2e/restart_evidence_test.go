@@ -108,18 +108,20 @@ secrets: {password: {file: password}}
 	wantMatch(t, "the release before", p.run(h, 0, "minictl compose logs --release 1"), `^web-1 +\| first version\n$`)
 
 	p.run(h, 1, "(minictl stack history shop; minictl cluster status) | grep tulip")
-	p.run(h, 0, "grep -rq "+storedForms("shop_mailer has failed")+" /var/lib/minictl/cluster")
-	p.run(h, 1, "grep -rl "+storedForms("tulip-in-the-output")+" /var/lib/minictl/cluster")
+	if len(clusterFilesWith(t, h, storedForms("shop_mailer has failed")...)) == 0 {
+		t.Error("the search does not find a text that is stored")
+	}
+	wantNotStored(t, h, storedForms("tulip-in-the-output")...)
 }
 
-// storedForms returns grep's arguments for a text, plain and in base64 at any offset.
-func storedForms(text string) string {
-	args := "-F -e '" + text + "'"
+// storedForms returns a text, plain and in base64 at any offset.
+func storedForms(text string) []string {
+	forms := []string{text}
 	for offset := range 3 {
 		part := text[offset:]
-		args += " -e " + base64.StdEncoding.EncodeToString([]byte(part[:len(part)/3*3]))
+		forms = append(forms, base64.StdEncoding.EncodeToString([]byte(part[:len(part)/3*3])))
 	}
-	return args
+	return forms
 }
 
 func TestOutOfMemoryIsNamed(t *testing.T) {
@@ -182,5 +184,5 @@ services:
 	}
 
 	wantMatch(t, "the charts' marks", p.run(h, 0, "minictl cluster stats --format json shop_web"), `"Kind":"exit"`)
-	p.run(h, 1, "grep -rl "+storedForms("ERROR-IN-THE-OUTPUT")+" /var/lib/minictl/cluster")
+	wantNotStored(t, h, storedForms("ERROR-IN-THE-OUTPUT")...)
 }

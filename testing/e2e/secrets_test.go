@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/minictl/minictl/testing/lab"
@@ -30,26 +31,38 @@ func TestSecretsAtRest(t *testing.T) {
 		if st, err := os.Stat(filepath.Join(dir, "sealing.json")); err != nil || st.Mode().Perm() != 0o600 {
 			t.Errorf("%s: the key: %v, %v", h.Name(), st, err)
 		}
+		wantNotStored(t, h, text, base64.StdEncoding.EncodeToString([]byte(text)))
+	}
+}
 
-		read := 0
-		err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-			if err != nil || !d.Type().IsRegular() {
-				return err
-			}
-			b, err := os.ReadFile(path)
-			if errors.Is(err, fs.ErrNotExist) { // a temporary file has been renamed
-				return nil
-			}
-			for _, form := range []string{text, base64.StdEncoding.EncodeToString([]byte(text))} {
-				if bytes.Contains(b, []byte(form)) {
-					t.Errorf("%s shows the secret", path)
-				}
-			}
-			read += len(b)
-			return err
-		})
-		if err != nil || read == 0 {
-			t.Errorf("%s: read %d bytes: %v", h.Name(), read, err)
+// clusterFilesWith returns the files of a host's cluster state that have any of some texts. grep would fail at a temporary file that is
+// renamed meanwhile.
+func clusterFilesWith(t *testing.T, h *lab.Host, texts ...string) (paths []string) {
+	t.Helper()
+	read := 0
+	err := filepath.WalkDir(h.Path(lab.DataRoot+"/cluster"), func(path string, d fs.DirEntry, err error) error {
+		var data []byte
+		if err == nil && d.Type().IsRegular() {
+			data, err = os.ReadFile(path)
 		}
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		if slices.ContainsFunc(texts, func(text string) bool { return bytes.Contains(data, []byte(text)) }) {
+			paths = append(paths, path)
+		}
+		read += len(data)
+		return err
+	})
+	if err != nil || read == 0 {
+		t.Fatalf("%s: read %d bytes of the cluster's state: %v", h.Name(), read, err)
+	}
+	return paths
+}
+
+func wantNotStored(t *testing.T, h *lab.Host, texts ...string) {
+	t.Helper()
+	if paths := clusterFilesWith(t, h, texts...); len(paths) > 0 {
+		t.Errorf("%s has one of %q in %v", h.Name(), texts, paths)
 	}
 }

@@ -75,8 +75,9 @@ func TestStackLimitSparesNeighbours(t *testing.T) {
 
 	acme.run(h, 0, "minictl compose down")
 	l.Eventually(patient, func() error {
-		if left := h.MustRun("find", "/sys/fs/cgroup/", "-name", "acme.stack", "-prune"); left != "" {
-			return errf("cgroups are left: %s", left)
+		// find fails if a cgroup is removed while it searches.
+		if left, failure, code := h.Run(t.Context(), "find", "/sys/fs/cgroup/", "-name", "acme.stack", "-prune"); left != "" || code != 0 {
+			return errf("cgroups are left: %s%s", left, failure)
 		}
 		return nil
 	})
