@@ -57,7 +57,7 @@ esac
 exec $bin/real-restic "$@"
 `
 
-// TestResticRunsOverlapAndAreFew saves two batches of three volumes each.
+// TestResticRunsOverlapAndAreFew saves seven volumes, three in each batch.
 func TestResticRunsOverlapAndAreFew(t *testing.T) {
 	tier.CI(t)
 	t.Parallel()
@@ -65,7 +65,7 @@ func TestResticRunsOverlapAndAreFew(t *testing.T) {
 	h := o.newCluster(lab.New(t), "host1")
 	o.typeOn(h, 0, `Created`, o.initArgs("--every 0")...)
 	o.write("watched", watchedRestic)
-	o.script(h, `for i in 1 2 3 4 5 6; do
+	o.script(h, `for i in 1 2 3 4 5 6 7; do
 			minictl volume create v$i
 			yes v$i | head -c 12000000 > /var/lib/minictl/volumes/v$i/_data/rows
 			minictl volume copy v$i

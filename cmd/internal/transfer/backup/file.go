@@ -70,6 +70,11 @@ func (s *saver) saveFile(ctx context.Context, file string, tags []string, write 
 }
 
 func (s *saver) saveSnapshot(ctx context.Context, attempt saveFunc) (saved restic.Saved, err error) {
+	if err := s.restics.Acquire(ctx, 1); err != nil {
+		return saved, err
+	}
+	defer s.restics.Release(1)
+
 	save := func(ctx context.Context) (err error) {
 		saved, err = s.saveOnceUnlocked(ctx, attempt)
 		return err

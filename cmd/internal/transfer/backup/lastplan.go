@@ -10,8 +10,9 @@ import (
 // planLifetime covers a short answer to the question whether to restore.
 const planLifetime = 30 * time.Second
 
-// lastPlan keeps what the plan of a restore has read from the repository, so that the restore itself starts two restics less.
-// A snapshot never changes. If one has been removed meanwhile, the restore fails as it does when that happens after its own listing.
+// lastPlan keeps what the plan of a volume's restore has read from the repository, so that the restore itself starts two restics less.
+// A snapshot never changes. If it has been removed meanwhile, the restore fails before it changes anything. That is not so for the
+// restore of a whole cluster, which therefore reads everything again.
 type lastPlan struct {
 	mu     sync.Mutex
 	read   *planInput
@@ -50,7 +51,8 @@ func (p *lastPlan) take() *planInput {
 // takeFor returns nil unless req is the restore that was planned. After any other job, the listing may be outdated.
 func (p *lastPlan) takeFor(req request) *planInput {
 	read := p.take()
-	if read == nil || req.Kind != jobRestore || req.Restore.ID != read.backupID || !req.Setting.hasRepositoryOf(read.setting) {
+	restoresVolume := req.Kind == jobRestore && req.Restore.Volume != ""
+	if read == nil || !restoresVolume || req.Restore.ID != read.backupID || !req.Setting.hasRepositoryOf(read.setting) {
 		return nil
 	}
 	return read

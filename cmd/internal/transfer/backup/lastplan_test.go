@@ -12,12 +12,13 @@ func TestLastPlanServesOnlyItsRestore(t *testing.T) {
 		read := &planInput{backupID: "a1"}
 		read.setting.Location = "/backups"
 		planned := request{Kind: jobRestore, Setting: read.setting}
-		planned.Restore.ID = "a1"
+		planned.Restore.ID, planned.Restore.Volume = "a1", "data"
 
-		otherBackup, otherRepository := planned, planned
+		wholeCluster, otherBackup, otherRepository := planned, planned, planned
+		wholeCluster.Restore.Volume = ""
 		otherBackup.Restore.ID = "b2"
 		otherRepository.Setting.Location = "/elsewhere"
-		for _, other := range []request{otherBackup, otherRepository, {Kind: jobRemove, Setting: read.setting}} {
+		for _, other := range []request{wholeCluster, otherBackup, otherRepository, {Kind: jobRemove, Setting: read.setting}} {
 			plans.keep(read)
 			if plans.takeFor(other) != nil || plans.takeFor(planned) != nil {
 				t.Errorf("the plan is used for or after %+v", other)

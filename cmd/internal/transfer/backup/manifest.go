@@ -17,8 +17,8 @@ import (
 // This file saves a backup's manifest. Only then do the files that were saved so far count as a backup.
 
 const (
-	// maxSizeForSeveralRestics bounds the memory of restics that run at once, each of which loads the repository's whole index.
-	maxSizeForSeveralRestics = 20 << 30
+	// maxSizeForTwoRestics bounds the memory of a second restic, which like the first loads the repository's whole index.
+	maxSizeForTwoRestics = 20 << 30
 	// maxEarlyWait is how long an earlyManifest waits for the last file. It is well below the time after which restic counts as stalled.
 	maxEarlyWait = 5 * time.Minute
 )

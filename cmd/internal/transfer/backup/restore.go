@@ -96,7 +96,7 @@ func (r *restorer) readManifest(ctx context.Context) (err error) {
 		return err
 	}
 
-	if r.Kind == jobPlan && r.listErr == nil {
+	if r.Kind == jobPlan && r.Restore.Volume != "" && r.listErr == nil {
 		r.lastPlan.keep(&planInput{setting: r.Setting, snapshots: r.snapshots, backupID: r.chosen.ID, manifest: encoded.Bytes()})
 	}
 	r.saved, err = site.Decode(encoded.Bytes(), r.cfg.MigrateVolume)

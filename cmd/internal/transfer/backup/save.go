@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/docker/go-units"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
@@ -32,7 +33,8 @@ type saver struct {
 	summary  api.Backup
 	files    []*dataFile
 	added    int64
-	missing  []string // the volumes and images that could not be saved, each with the reason
+	restics  *semaphore.Weighted // limits how many save at once
+	missing  []string            // the volumes and images that could not be saved, each with the reason
 }
 
 // save takes a backup. If a volume or image cannot be read, save stores the rest and then returns an error.
@@ -186,7 +188,11 @@ func (s *saver) saveAll(ctx context.Context) (manifestID string, err error) {
 	ctx, stopRestics := context.WithCancel(ctx)
 	defer stopRestics()
 	hasSeveralSmall := len(xslices.Filter(changed, (*dataFile).fitsBatch)) > 1
-	mayOverlap := s.size() < maxSizeForSeveralRestics
+	restics := int64(1)
+	if s.size() < maxSizeForTwoRestics {
+		restics = 2
+	}
+	s.restics = semaphore.NewWeighted(restics)
 
 	var early *earlyManifest
 	for i, file := range changed {
@@ -194,7 +200,7 @@ func (s *saver) saveAll(ctx context.Context) (manifestID string, err error) {
 		if isLast {
 			failpoint.Reach("backup-last-file")
 		}
-		if isLast && mayOverlap {
+		if isLast && restics > 1 {
 			early = s.startManifest(ctx)
 			defer early.cancel()
 		}
@@ -209,7 +215,7 @@ func (s *saver) saveAll(ctx context.Context) (manifestID string, err error) {
 			err = s.finishBatch(previous)
 			filling, previous = previous, filling
 		}
-		if err == nil && (isLast || !mayOverlap) {
+		if err == nil && (isLast || !isBatched) {
 			err = s.finishBatch(previous)
 		}
 		if err != nil {

@@ -230,6 +230,10 @@ func (h *Host) fetchPass(ctx context.Context, in *incomingSnapshot) error {
 }
 
 func (h *Host) fetchVolume(ctx context.Context, in *incomingSnapshot, vol *storedVolume) error {
+	if err := ctx.Err(); err != nil { // another volume has failed
+		return err
+	}
+
 	open := func(ctx context.Context) (io.ReadCloser, error) {
 		return streamPass.Open(ctx, h.cfg.Peers, cluster.NodeID(in.PeerID), stepRequest{ID: in.ID, Volume: vol.Name})
 	}
