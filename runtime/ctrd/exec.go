@@ -107,7 +107,7 @@ func (e *Exec) await(ctx context.Context) {
 
 	// drain closes output that has gone idle. It first calls this function to check that the shim responds, and so has
 	// had the chance to flush. The status itself is not needed.
-	e.stdio.drain(func() error {
+	e.stdio.drain(ctx, func() error {
 		ctx, cancel := context.WithTimeout(ctx, stdinTimeout)
 		defer cancel()
 		_, err := e.process.Status(ctx)

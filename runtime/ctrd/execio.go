@@ -1,6 +1,7 @@
 package ctrd
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -219,8 +220,12 @@ const (
 )
 
 // drain waits for the end of the output after the process has exited. That is EOF on the FIFOs, or silence while the
-// reader keeps up and the shim responds to ping.
-func (s *execStdio) drain(ping func() error) {
+// reader keeps up and the shim responds to ping. When ctx ends, the process may still run and never fall silent, so drain
+// cuts the output off.
+func (s *execStdio) drain(ctx context.Context, ping func() error) {
+	stop := context.AfterFunc(ctx, s.close)
+	defer stop()
+
 	tick := time.NewTicker(lingerTime)
 	defer tick.Stop()
 

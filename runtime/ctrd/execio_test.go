@@ -1,6 +1,8 @@
 package ctrd
 
 import (
+	"context"
+	"errors"
 	"io"
 	"os"
 	"testing"
@@ -29,7 +31,7 @@ func TestLateOutput(t *testing.T) {
 	s.start()
 
 	asked := 0
-	go s.drain(func() error {
+	go s.drain(t.Context(), func() error {
 		if asked++; asked == shimPings {
 			_, _ = shim.WriteString("late")
 		}
@@ -55,5 +57,25 @@ func TestUnreadOutput(t *testing.T) {
 	got, err := io.ReadAll(s.r)
 	if string(got) != "unread" || err != nil {
 		t.Errorf("%q, %v", got, err)
+	}
+}
+
+// A process that goes on printing does not keep the daemon from ending.
+func TestDrainEndsWithTheRuntime(t *testing.T) {
+	t.Parallel()
+	s, shim := terminalStdio(t)
+	s.start()
+	go func() { _, _ = io.Copy(io.Discard, s.r) }()
+	go func() {
+		for err := error(nil); err == nil; {
+			_, err = shim.WriteString("more")
+		}
+	}()
+
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	s.drain(ctx, ctx.Err)
+	if _, err := s.r.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+		t.Errorf("the output has not ended: %v", err)
 	}
 }
