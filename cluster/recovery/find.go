@@ -17,6 +17,10 @@ const findTimeout = 10 * time.Second
 // their addresses at once. After this first contact, gossip spreads the new addresses.
 func (r *Recovery) Find(ctx context.Context, nameOrID, address string) error {
 	session := r.env.Peers.Session()
+	if session == nil && r.env.Local.Clustered() {
+		return fmt.Errorf("find %s: this host has not opened its cluster port yet: try again, or see `minictl cluster status`: %w",
+			nameOrID, errdefs.ErrUnavailable)
+	}
 	if session == nil {
 		return fmt.Errorf("find %s: this host is in no cluster with others: %w", nameOrID, errdefs.ErrFailedPrecondition)
 	}
