@@ -139,13 +139,21 @@ func (r *Route) setAddress(text string) error {
 		text = rest
 	}
 
-	if match := portWithProtocol.FindStringSubmatch(text); match != nil {
-		if r.Plain {
-			match[1] = "http://" + match[1]
-		}
-		return fmt.Errorf("routes carry HTTP, so the port takes no /%s: write %.300s, or publish a port for other protocols", match[2], match[1])
+	err := r.setHostPathAndPort(text)
+	if err == nil {
+		return nil
 	}
+	match := portWithProtocol.FindStringSubmatch(text)
+	if match == nil {
+		return err
+	}
+	if r.Plain {
+		match[1] = "http://" + match[1]
+	}
+	return fmt.Errorf("routes carry HTTP, so the port takes no /%s: write %.300s, or publish a port for other protocols", match[2], match[1])
+}
 
+func (r *Route) setHostPathAndPort(text string) error {
 	authority, path, _ := strings.Cut(text, "/")
 	if addr, err := netip.ParseAddr(authority); err == nil && addr.Is6() {
 		return errors.New("an IPv6 address stands in brackets, as in [2001:db8::1]:8000")

@@ -41,10 +41,12 @@ func routeOf(spec swarm.ServiceSpec, r api.Route) serviceRoute {
 	return serviceRoute{Route: r, service: spec.Name, stack: spec.Labels[api.LabelStack]}
 }
 
-// routeTable has the routes of several services by host.
-type routeTable map[string][]serviceRoute
+// Table has the routes of several services by host. Making one parses all of them, so many look-ups should share it.
+type Table map[string][]serviceRoute
 
-func (t routeTable) add(specs ...swarm.ServiceSpec) routeTable {
+// TableOf returns the table of some services.
+func TableOf(specs ...swarm.ServiceSpec) Table {
+	t := Table{}
 	for _, spec := range specs {
 		for _, r := range Of(spec) {
 			t[r.Host] = append(t[r.Host], routeOf(spec, r))
@@ -54,7 +56,7 @@ func (t routeTable) add(specs ...swarm.ServiceSpec) routeTable {
 }
 
 // match returns the route that gets a request, or the zero value.
-func (t routeTable) match(host, path string) (best serviceRoute) {
+func (t Table) match(host, path string) (best serviceRoute) {
 	for _, entry := range t[host] {
 		if strings.HasPrefix(path+"/", entry.Path+"/") && (best.Host == "" || len(entry.Path) > len(best.Path)) {
 			best = entry
@@ -70,13 +72,13 @@ func (t routeTable) match(host, path string) (best serviceRoute) {
 }
 
 // Serving returns the route that gets the requests for a host name and path, and the stack of its service.
-func Serving(specs []swarm.ServiceSpec, host, path string) (route api.Route, stack string, isServed bool) {
-	best := routeTable{}.add(specs...).match(host, path)
+func (t Table) Serving(host, path string) (route api.Route, stack string, isServed bool) {
+	best := t.match(host, path)
 	return best.Route, best.stack, best.Host != ""
 }
 
 // loop returns the redirects that a request for a route would follow without end, or nil.
-func (t routeTable) loop(from serviceRoute) []serviceRoute {
+func (t Table) loop(from serviceRoute) []serviceRoute {
 	var chain []serviceRoute
 	for entry := from; entry.Redirect != ""; entry = t.match(entry.Redirect, from.Path) {
 		if slices.Contains(chain, entry) || len(chain) == maxHops {
@@ -88,7 +90,7 @@ func (t routeTable) loop(from serviceRoute) []serviceRoute {
 }
 
 // loops returns the redirect loops that involve a service. A loop is listed once for each route that leads into it.
-func (t routeTable) loops(service string) (all [][]serviceRoute) {
+func (t Table) loops(service string) (all [][]serviceRoute) {
 	for _, uses := range t {
 		for _, entry := range uses {
 			chain := t.loop(entry)
@@ -123,7 +125,7 @@ func Conflicts(spec swarm.ServiceSpec, others []swarm.ServiceSpec) (out []Confli
 		return out
 	}
 
-	t := routeTable{}.add(others...)
+	t := TableOf(others...)
 	for _, r := range routes {
 		own := routeOf(spec, r)
 		sameHost := t[r.Host]
@@ -150,7 +152,7 @@ func RoutesKept(spec, to swarm.ServiceSpec) (kept []api.Route) {
 		return nil
 	}
 
-	theirs := routeTable{}.add(to)
+	theirs := TableOf(to)
 	for _, r := range Of(spec) {
 		switch sameHost := theirs[r.Host]; {
 		case len(sameHost) == 0:
@@ -160,7 +162,7 @@ func RoutesKept(spec, to swarm.ServiceSpec) (kept []api.Route) {
 		}
 	}
 
-	for _, chain := range theirs.add(With(spec, kept)).loops(to.Name) {
+	for _, chain := range TableOf(to, With(spec, kept)).loops(to.Name) {
 		kept = slices.DeleteFunc(kept, func(r api.Route) bool { return slices.Contains(chain, routeOf(spec, r)) })
 	}
 	return kept
@@ -170,7 +172,7 @@ func RoutesKept(spec, to swarm.ServiceSpec) (kept []api.Route) {
 // service has those routes too.
 func CanServeDuringHandover(spec, to swarm.ServiceSpec) bool {
 	kept := RoutesKept(spec, to)
-	theirs := routeTable{}.add(to)
+	theirs := TableOf(to)
 	for _, r := range Of(spec) {
 		isEquivalent := func(entry serviceRoute) bool {
 			return entry.Path == r.Path && entry.Redirect == r.Redirect && withCertificateOf(r, entry.Route) == r

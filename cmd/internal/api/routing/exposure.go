@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
@@ -154,10 +155,11 @@ func Lifted(before, after []swarm.ServiceSpec) (texts []string) {
 	}
 
 	for _, spec := range before {
+		successors := sync.OnceValue(func() Table { return TableOf(successorsOf(spec, before, after)...) })
 		for _, old := range Of(spec) {
 			now, remains := newSites[old.Name()]
 			if !remains {
-				now = routeTable{}.add(successorsOf(spec, before, after)...).match(old.Host, old.Path).Route
+				now = successors().match(old.Host, old.Path).Route
 			}
 			if now.Port == 0 || newSites.Awaited(now, newLabels[now.Name()]) != "" {
 				continue // no request reaches a replica

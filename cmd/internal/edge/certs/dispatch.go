@@ -11,8 +11,20 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// maxJobs is the number of jobs of each kind that may run at the same time.
-const maxJobs = 8
+const (
+	// maxJobs is the number of jobs of each kind that may use the network at the same time.
+	maxJobs = 8
+	// maxLocalJobs is higher, so that many new names share a dispatch, the store's syncs and the proxies' updates.
+	maxLocalJobs = 64
+)
+
+// limit returns the number of jobs of a kind that may run at the same time.
+func (k jobKind) limit() int {
+	if k == localJob {
+		return maxLocalJobs
+	}
+	return maxJobs
+}
 
 // nameState is the in-memory scheduling state of one domain name.
 type nameState struct {
@@ -23,7 +35,7 @@ type nameState struct {
 	cancelJob context.CancelFunc // nil unless a job is running
 }
 
-// dispatch starts the jobs that are due, up to maxJobs of each kind. The others wait for a later dispatch.
+// dispatch starts the jobs that are due, up to the limit of each kind. The others wait for a later dispatch.
 func (r *reconciler) dispatch(ctx context.Context) {
 	for name := range r.specs {
 		r.trackName(name)
@@ -46,7 +58,7 @@ func (r *reconciler) dispatch(ctx context.Context) {
 		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.name, b.name))
 	})
 	for _, j := range jobs {
-		if r.running[j.kind] < maxJobs {
+		if r.running[j.kind] < j.kind.limit() {
 			r.startJob(ctx, j)
 		}
 	}

@@ -86,7 +86,7 @@ func (f *fixture) certify(c object.Certificate) {
 }
 
 func (f *fixture) serves() []wire.Route {
-	return table.Build(table.Input{Services: []*object.Service{f.web}}).Routes
+	return table.Build(table.Input{Routes: table.Routes([]*object.Service{f.web})}).Routes
 }
 
 func (f *fixture) route() api.RouteStatus {

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/edge/wire"
@@ -72,7 +71,7 @@ func (d *Drain) Close() {
 // drainBeforeOptOut returns how long state must be held back because it takes the proxy from this host while the cluster still
 // has routes. Meanwhile the proxy keeps its routes and certificates. Only watchLoop calls it.
 func (s *Supervisor) drainBeforeOptOut(ctx context.Context, state *clusterState) time.Duration {
-	isOptedOut := !state.proxyWanted && slices.ContainsFunc(state.services, hasRoute)
+	isOptedOut := !state.proxyWanted && len(state.routes) > 0
 	// The other hosts shut a worker out of the edge network at once, so it would answer with errors. A closed port is better,
 	// because load balancers then try another host.
 	if !isOptedOut || s.cfg.Self().IsWorker() {

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/edge/table"
 )
 
 // leaveProxyOfAnotherProtocol leaves a proxy running as protocol 7 did, which wrote no protocolFile.
@@ -50,7 +49,7 @@ func TestFrozenProxyServesUntilARouteIsRestricted(t *testing.T) {
 		h.await("the routes are known", func(State) bool {
 			h.supervisor.mu.Lock()
 			defer h.supervisor.mu.Unlock()
-			return h.supervisor.clusterState != nil && len(table.Routes(h.supervisor.clusterState.services)) == count
+			return h.supervisor.clusterState != nil && len(h.supervisor.clusterState.routes) == count
 		})
 		<-h.supervisor.requestPush()
 		for range 2 { // the second start follows all that the first failure causes

@@ -103,7 +103,7 @@ func (s *Supervisor) pushTable(ctx context.Context, state *clusterState, proxies
 
 	routingTable := table.Build(table.Input{
 		Self:         s.cfg.Self().ID,
-		Services:     state.services,
+		Routes:       state.routes,
 		Tasks:        state.tasks,
 		Records:      s.cfg.EndpointRecords(state.networkID),
 		Edge:         state.settings,

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/minictl/minictl/cmd/internal/api/routing"
 	"github.com/minictl/minictl/cmd/internal/edge/wire"
 	"github.com/minictl/minictl/cmd/internal/pkg/htpasswd"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -35,11 +34,11 @@ func (s *Supervisor) loadRouteFiles(ctx context.Context, cache *storeCache, prev
 		secretErrors: map[string]string{},
 	}
 	wanted := map[string]string{} // the secrets' IDs
-	for _, service := range cache.view.Services {
-		for _, name := range routing.PasswordSecrets(service.Spec) {
+	for _, route := range cache.routes {
+		if name := route.Auth; name != "" && wanted[name] == "" {
 			wanted[name] = cache.currentVersion("secret", name, cache.secrets)
 		}
-		for _, name := range routing.Configs(service.Spec) {
+		if name := route.ErrorPage; name != "" && files.pages[name] == nil {
 			id := cache.currentVersion("config", name, cache.configs)
 			if page := cache.contents[object.KeyConfigData+id]; len(page) > 0 {
 				files.pages[name] = page

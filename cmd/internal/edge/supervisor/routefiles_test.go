@@ -10,6 +10,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/edge/table"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -23,7 +24,7 @@ func TestUnusableSecretLeavesNoPasswords(t *testing.T) {
 	labels := map[string]string{api.LabelRoutes: "a.com:80,auth=team"}
 	load := func(content string, previous routeFiles) routeFiles {
 		cache := newStoreCache()
-		cache.view.Services["web"] = &object.Service{Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Labels: labels}}}
+		cache.routes = table.Routes([]*object.Service{{Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Labels: labels}}}})
 		if content != "" {
 			spec := swarm.SecretSpec{Annotations: swarm.Annotations{Name: "team"}}
 			op, _ := object.Put(object.KeySecret+content, object.Secret{ID: content, Spec: spec, Sealed: []byte(content)})

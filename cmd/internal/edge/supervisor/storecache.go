@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/edge/table"
 	"github.com/minictl/minictl/cmd/internal/edge/wire"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
@@ -24,6 +25,7 @@ type clusterState struct {
 	rev         store.Revision // of the last change, not counting changes of tasks
 
 	services     []*object.Service
+	routes       []table.Route
 	tasks        []*object.Task
 	settings     object.Edge
 	certificates map[string]wire.Certificate // by domain name
@@ -33,7 +35,8 @@ type clusterState struct {
 
 // storeCache holds the decoded values of the watched part of the store. Its maps are indexed by store key.
 type storeCache struct {
-	view         *object.View // services and tasks
+	view         *object.View  // services and tasks
+	routes       []table.Route // of the services, so that they are not parsed again for each task and certificate
 	settings     map[string]*object.Edge
 	certificates map[string]*object.Certificate
 	nodes        map[string]*cluster.NodeSpec
@@ -109,6 +112,11 @@ func (c *storeCache) apply(batch []store.Event) error {
 			c.rev = event.Rev
 		}
 	}
+
+	isServiceEvent := func(event store.Event) bool { return keyspace.Kind(event.Pair.Key) == object.KeyService }
+	if slices.ContainsFunc(batch, isServiceEvent) {
+		c.routes = table.Routes(slices.Collect(maps.Values(c.view.Services)))
+	}
 	return errors.Join(errs...)
 }
 
@@ -141,6 +149,7 @@ func (c *storeCache) clusterState(self cluster.Node) *clusterState {
 	state := &clusterState{
 		rev:      c.rev,
 		services: slices.Collect(maps.Values(c.view.Services)),
+		routes:   c.routes,
 		tasks:    slices.Collect(maps.Values(c.view.Tasks)),
 	}
 	if settings := c.settings[object.KeyEdge]; settings != nil {
@@ -157,12 +166,6 @@ func (c *storeCache) clusterState(self cluster.Node) *clusterState {
 	if spec := c.nodes[keyspace.SpecPrefix+string(self.ID)]; spec != nil {
 		nodeLabels = spec.Labels
 	}
-	state.proxyWanted = state.settings.Serves(self.IsWorker(), nodeLabels) && slices.ContainsFunc(state.services, hasRoute)
+	state.proxyWanted = state.settings.Serves(self.IsWorker(), nodeLabels) && len(state.routes) > 0
 	return state
-}
-
-// hasRoute reports whether the service's labels declare a route: a domain name and path for the proxy to serve.
-func hasRoute(service *object.Service) bool {
-	routes, _ := api.Routes(service.Spec.Labels) // a label that does not parse counts as no route
-	return len(routes) > 0
 }

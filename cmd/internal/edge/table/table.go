@@ -15,9 +15,9 @@ import (
 
 // Input is one host's view of the cluster. Build does not modify it.
 type Input struct {
-	Self     cluster.NodeID
-	Services []*object.Service
-	Tasks    []*object.Task // with their statuses
+	Self   cluster.NodeID
+	Routes []Route        // from [Routes]
+	Tasks  []*object.Task // with their statuses
 	// Records are the endpoints on the overlay that connects proxies and replicas. They must come from
 	// backends.EdgeRecords: the records that this host has published would still list a replica that is being withdrawn.
 	Records []cluster.Owned
@@ -33,7 +33,7 @@ type Input struct {
 // routePorts holds the container port of each route of one service, by the route's host name followed by its path.
 type routePorts map[string]uint16
 
-// Build returns the routing table. The result does not depend on the order of the services, tasks and records.
+// Build returns the routing table. The result does not depend on the order of the tasks and records.
 func Build(in Input) wire.Table {
 	table := wire.Table{
 		Services:     map[string]wire.Service{},
@@ -51,7 +51,7 @@ func Build(in Input) wire.Table {
 	}
 
 	portsByService := map[*object.Service]routePorts{}
-	for _, route := range Routes(in.Services) {
+	for _, route := range in.Routes {
 		if route.ShadowedBy != nil {
 			continue // an older service has the same host name and path
 		}

@@ -41,12 +41,12 @@ func TestBuild(t *testing.T) {
 	}
 	issued := wire.Certificate{Chain: []byte("chain"), Key: []byte("key")}
 
+	services := []*object.Service{
+		service("late", 2, "shop.example.com:1"),
+		service("web", 1, "shop.example.com:8000 http://plain.example.com:8000 www.example.com,redirect=shop.example.com nonsense"),
+		service("api", 3, "app.internal/api:90,strip"),
+	}
 	in := Input{
-		Services: []*object.Service{
-			service("late", 2, "shop.example.com:1"),
-			service("web", 1, "shop.example.com:8000 http://plain.example.com:8000 www.example.com,redirect=shop.example.com nonsense"),
-			service("api", 3, "app.internal/api:90,strip"),
-		},
 		Tasks: []*object.Task{old},
 		Records: []cluster.Owned{
 			record("web", "host1", "10.0.0.7"), record("web", "host2", "10.0.0.5"), record("", "host1", "10.0.0.2"), dead,
@@ -73,10 +73,11 @@ func TestBuild(t *testing.T) {
 	}
 
 	for range 2 {
+		in.Routes = Routes(services)
 		if got := Build(in); !reflect.DeepEqual(got, want) {
 			t.Errorf("got  %+v\nwant %+v", got, want)
 		}
-		slices.Reverse(in.Services)
+		slices.Reverse(services)
 		slices.Reverse(in.Records)
 	}
 }
@@ -143,7 +144,7 @@ func TestUpstreamPending(t *testing.T) {
 			s, task := service("web", 1, "web.internal:80"), &object.Task{Service: "web", Node: "host1", Desired: swarm.TaskStateRunning}
 			change(s, task)
 
-			in := Input{Services: []*object.Service{s}, Tasks: []*object.Task{task}, Records: []cluster.Owned{{Owner: "host3"}}}
+			in := Input{Routes: Routes([]*object.Service{s}), Tasks: []*object.Task{task}, Records: []cluster.Owned{{Owner: "host3"}}}
 			if got := Build(in).Services["web"].UpstreamPending; got != want {
 				t.Errorf("%s: coming is %v", name, got)
 			}
@@ -153,8 +154,8 @@ func TestUpstreamPending(t *testing.T) {
 
 func TestReplacedTaskServesOnlyWhileNoOtherDoes(t *testing.T) {
 	in := Input{
-		Services: []*object.Service{service("web", 1, "shop.example.com:8000")},
-		Tasks:    []*object.Task{{Service: "web", Node: "host2", Desired: swarm.TaskStateShutdown, Status: object.Status{Container: "at 10.0.0.5"}}},
+		Routes: Routes([]*object.Service{service("web", 1, "shop.example.com:8000")}),
+		Tasks:  []*object.Task{{Service: "web", Node: "host2", Desired: swarm.TaskStateShutdown, Status: object.Status{Container: "at 10.0.0.5"}}},
 	}
 	for _, added := range []cluster.Owned{record("web", "host2", "10.0.0.5"), record("web", "host1", "10.0.0.7")} {
 		in.Records = append(in.Records, added)
@@ -178,12 +179,12 @@ func TestLastResortServesOnlyIfItsHostAnswers(t *testing.T) {
 func TestInheritedAccess(t *testing.T) {
 	below := service("api", 1, "http://a.com/api:80")
 	below.Spec.Labels[api.LabelInherits] = "a.com/api=a.com"
-	if got := Build(Input{Services: []*object.Service{below}}).Routes; len(got) > 0 {
+	if got := Build(Input{Routes: Routes([]*object.Service{below})}).Routes; len(got) > 0 {
 		t.Errorf("before the site is there: %+v", got)
 	}
 
 	site, shadowed := service("web", 2, "http://a.com:80,auth=team,allow=::1,dotfiles"), service("late", 3, "http://a.com:80")
-	got := Build(Input{Services: []*object.Service{shadowed, below, site}}).Routes
+	got := Build(Input{Routes: Routes([]*object.Service{shadowed, below, site})}).Routes
 	want := wire.Route{Host: "a.com", Path: "/api", Plain: true, Service: "api", Port: 80, Auth: "team", Realm: "a.com", Allow: "::1/128"}
 	if len(got) != 2 || !got[0].Dotfiles || got[1] != want {
 		t.Errorf("%+v", got)

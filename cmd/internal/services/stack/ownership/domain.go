@@ -11,10 +11,37 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/routing"
 )
 
+// domains says who has which host names before a change.
+type domains struct {
+	routes       routing.Table
+	ownHosts     map[string]bool // those with a route of the stack that changes
+	formerRoutes map[string]bool // the names of the routes in its last release
+	otherOwners  []domainOwner
+}
+
+func (c Cluster) domains() domains {
+	d := domains{routes: routing.TableOf(c.specs()...), ownHosts: map[string]bool{}, formerRoutes: map[string]bool{}}
+	for _, name := range c.Stacks[c.State.Name].Routes {
+		d.formerRoutes[name] = true
+	}
+
+	for _, spec := range c.specs() {
+		for _, route := range routing.Of(spec) {
+			switch stack := stackOf(spec); {
+			case stack == c.State.Name:
+				d.ownHosts[route.Host] = true
+			case c.isOtherStack(stack):
+				d.otherOwners = append(d.otherOwners, domainOwner{stack, route.Host})
+			}
+		}
+	}
+	return d
+}
+
 // takenDomains describes the new routes of a service that lie in another stack's domain. A redirect counts like any other route.
-func (c Cluster) takenDomains(change Change, wanted swarm.ServiceSpec) (takings []Taking) {
+func (c Cluster) takenDomains(d domains, change Change, wanted swarm.ServiceSpec) (takings []Taking) {
 	for _, route := range routing.Of(wanted) {
-		for _, owner := range c.ownersOfRoute(wanted, route) {
+		for _, owner := range c.ownersOfRoute(d, wanted, route) {
 			if c.isOwnPartOfProject(change, route, owner) {
 				continue
 			}
@@ -33,8 +60,8 @@ type domainOwner struct{ stack, host string }
 //
 // That is the stack that gets the route's requests now, so stacks that share a domain may each divide their own part. If nobody gets
 // them, and the stack is new to the domain, it is all stacks there. A stack is not new to a route that it had until its removal.
-func (c Cluster) ownersOfRoute(wanted swarm.ServiceSpec, route api.Route) (owners []domainOwner) {
-	if serving, stack, isServed := routing.Serving(c.specs(), route.Host, route.Path); isServed {
+func (c Cluster) ownersOfRoute(d domains, wanted swarm.ServiceSpec, route api.Route) (owners []domainOwner) {
+	if serving, stack, isServed := d.routes.Serving(route.Host, route.Path); isServed {
 		// No name allows two services to have one route, but the label takes it from the other.
 		isRefusedAnyway := serving.Name() == route.Name() && wanted.Labels[routing.LabelFrom] == ""
 		if isRefusedAnyway || !c.isOtherStack(stack) {
@@ -43,19 +70,13 @@ func (c Cluster) ownersOfRoute(wanted swarm.ServiceSpec, route api.Route) (owner
 		return []domainOwner{{stack, serving.Host}}
 	}
 
-	if slices.Contains(c.Stacks[c.State.Name].Routes, route.Name()) {
+	if d.formerRoutes[route.Name()] || d.ownHosts[route.Host] {
 		return nil
 	}
-	for _, spec := range c.specs() {
-		for _, other := range routing.Of(spec) {
-			owner := domainOwner{stackOf(spec), other.Host}
-			if owner.stack == c.State.Name && owner.host == route.Host {
-				return nil
-			}
-			overlaps := other.Host == route.Host || covers(other.Host, route.Host) || covers(route.Host, other.Host)
-			if overlaps && c.isOtherStack(owner.stack) && !slices.Contains(owners, owner) {
-				owners = append(owners, owner)
-			}
+	for _, owner := range d.otherOwners {
+		overlaps := owner.host == route.Host || covers(owner.host, route.Host) || covers(route.Host, owner.host)
+		if overlaps && !slices.Contains(owners, owner) {
+			owners = append(owners, owner)
 		}
 	}
 	return owners
@@ -63,8 +84,9 @@ func (c Cluster) ownersOfRoute(wanted swarm.ServiceSpec, route api.Route) (owner
 
 // covers reports whether a wildcard matches a host name.
 func covers(wildcard, host string) bool {
+	domain, isWildcard := strings.CutPrefix(wildcard, "*.")
 	_, parent, _ := strings.Cut(host, ".")
-	return wildcard == "*."+parent
+	return isWildcard && domain == parent
 }
 
 // isOwnPartOfProject reports whether two environments of one project only divide its domain: one has a wildcard and the other a name

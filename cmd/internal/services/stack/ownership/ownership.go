@@ -81,9 +81,10 @@ type Taking struct {
 // Takings returns all that a change would begin to take from others.
 func (c Cluster) Takings(change Change) []Taking {
 	takings := slices.Concat(c.takenObjects(change), c.takenTags(change))
+	domains := c.domains()
 	for _, wanted := range change.Services {
 		takings = slices.Concat(takings,
-			c.takenDomains(change, wanted), c.takenData(wanted), c.takenValues(wanted, change.LocalVariables[wanted.Name]))
+			c.takenDomains(domains, change, wanted), c.takenData(wanted), c.takenValues(wanted, change.LocalVariables[wanted.Name]))
 	}
 	return takings
 }

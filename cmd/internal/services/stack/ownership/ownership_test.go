@@ -1,6 +1,7 @@
 package ownership
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -236,5 +237,28 @@ func TestTags(t *testing.T) {
 		c.Stacks["shop"] = Stack{StackSite: api.StackSite{Source: "ana:/shop"}, BuiltImages: built}
 		c.Stacks["pr-1"] = Stack{Policy: api.StackPolicy{Lifetime: 1}, BuiltImages: built}
 		wantOwners(t, what, c.Takings(tc.change), tc.owners)
+	}
+}
+
+func TestWorkGrowsWithTheRoutes(t *testing.T) {
+	allocationsFor := func(count int) float64 {
+		routesIn := func(domain string) (label string) {
+			for i := range count {
+				label += fmt.Sprintf(" site%d.%s:80", i, domain)
+			}
+			return label
+		}
+		running := routed(service("shop_web"), routesIn("old.example"))
+		wanted := routed(running, routesIn("new.example"))
+		c := clusterOf("shop", running, routed(service("blog_web"), routesIn("blog.example")+" site1.new.example/blog:80"))
+		return testing.AllocsPerRun(1, func() {
+			wantOwners(t, "a move to another domain", c.Takings(changeOf(wanted)), "blog")
+			if lifted := routing.LiftedRestrictions(running, wanted); len(lifted) > 0 {
+				t.Error(lifted)
+			}
+		})
+	}
+	if usual, tenfold := allocationsFor(20), allocationsFor(200); tenfold > 12*usual {
+		t.Errorf("%.0f allocations, and %.0f for ten times the routes", usual, tenfold)
 	}
 }
