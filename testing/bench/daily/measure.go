@@ -85,7 +85,7 @@ func (p Part) sides(opts Options) (sides []side) {
 		}
 
 		sides = append(sides, side{engine: Minictl, via: via})
-		if peer := p.peerOf(via); opts.Peers && !slices.Contains(sides, peer) {
+		if peer := p.peerOf(via); opts.Peers && !p.HasNoPeer && !slices.Contains(sides, peer) {
 			sides = append(sides, peer)
 		}
 	}

@@ -7,7 +7,13 @@ func Parts() []Part {
 		replicasPart(),
 		clusterDeployPart(),
 		dockerComposePart(),
+		composeVerbsPart(),
+		swarmPart(),
+		stacksPart(),
+		routesPart(),
+		siteFilesPart(),
 		containersPart(),
+		containerVerbsPart(),
 		clientPart(),
 		composeFilePart(),
 		portRangePart(),
@@ -44,6 +50,8 @@ type Part struct {
 
 	// Tool is the peer in place of Docker, if set.
 	Tool *Tool
+	// HasNoPeer marks commands that replace no tool. Their rows are judged by their growth alone.
+	HasNoPeer bool
 }
 
 // Tool is a peer other than Docker, such as rsync. Its session has the part's hosts, but no engine.
@@ -104,7 +112,10 @@ func (p Part) peerOf(via Interface) side {
 
 // peerName is the peer's name in the table.
 func (p Part) peerName() string {
-	if p.Tool != nil {
+	switch {
+	case p.HasNoPeer:
+		return "none"
+	case p.Tool != nil:
 		return p.Tool.Name
 	}
 	return string(Docker)

@@ -1,0 +1,73 @@
+package daily
+
+import (
+	"fmt"
+	"strings"
+)
+
+// routesPart times a service with many names, each of which gets a certificate from the cluster's CA.
+func routesPart() Part {
+	return Part{Name: "routes", Usual: 190, Unit: "routes", Interfaces: []Interface{CLI}, Run: timeRoutes, HasNoPeer: true}
+}
+
+// siteService is a web server without a watch. It takes further keys.
+const siteService = "services:\n  web: {command: httpd -f -h /www, init: true, restart: always, " +
+	"deploy: {update_config: {monitor: 1ms}}, %s}\n"
+
+func timeRoutes(s *Session) {
+	var routes []string
+	addRoutes := func(n int) {
+		for range n {
+			routes = append(routes, fmt.Sprintf("%s.internal:80", s.Data(12)))
+		}
+		s.WriteFile("compose.yaml", fmt.Sprintf(siteService, "image: busybox, tmpfs: /www, x-routes: ["+strings.Join(routes, ", ")+"]"))
+	}
+
+	addRoutes(s.Size)
+	s.Time(Row{Title: "first `deploy` of many routes"}, "deploy")
+	s.Repeat(Row{Title: "unchanged `deploy` of many routes"}, "deploy")
+	addRoutes(1)
+	s.Time(Row{Title: "`deploy` of one route more"}, "deploy")
+	s.WantLines(s.Repeat(Row{Title: "`route ls`"}, "route", "ls", "-q"), len(routes))
+	s.Repeat(Row{Title: "`cluster status` with many routes"}, "cluster", "status")
+	routes = nil
+	addRoutes(s.Size)
+	s.Time(Row{Title: "`deploy` of other names for all routes"}, "deploy")
+	s.Time(Row{Title: "`compose down` of many routes"}, "compose", "down")
+}
+
+// siteFilesPart times the ways in which a project's files reach a replica: as assets that outlast a release, and as mounts.
+func siteFilesPart() Part {
+	return Part{Name: "site-files", Usual: 900, Unit: "files", Interfaces: []Interface{CLI, SSH}, Run: timeSiteFiles, HasNoPeer: true}
+}
+
+func timeSiteFiles(s *Session) {
+	const fileSize = 2000
+	countFiles := func(want int) {
+		s.WantLines(s.Run("compose", "exec", "-T", "web", "find", "/www", "-type", "f"), want)
+	}
+
+	s.WriteFile("Dockerfile", "FROM busybox\nCOPY dist /www\n")
+	s.WriteFile("compose.yaml", fmt.Sprintf(siteService, "build: ., x-assets: /www, x-routes: ['http://site.internal:80']"))
+	s.WriteTree("dist/first", s.Size, fileSize)
+	s.Run("deploy")
+	s.Shell("rm -r dist/first")
+	s.WriteTree("dist/second", s.Size, fileSize)
+	s.Time(Row{Title: "`deploy` of new assets, without a watch"}, "deploy")
+	countFiles(2 * s.Size)
+	s.Run("compose", "down")
+
+	for _, kind := range []struct{ name, keys string }{{"copy", "read_only: true, x-mount: copy"}, {"data", "x-mount: data"}} {
+		files := s.WriteTree(kind.name, s.Size, fileSize)
+		mount := fmt.Sprintf("{type: bind, source: ./%s, target: /www, %s}", kind.name, kind.keys)
+		s.WriteFile("compose.yaml", fmt.Sprintf(siteService, "image: busybox, volumes: ["+mount+"]"))
+
+		of := " of a `" + kind.name + "` mount"
+		s.Time(Row{Title: "first `deploy`" + of}, "deploy")
+		countFiles(s.Size)
+		s.Repeat(Row{Title: "unchanged `deploy`" + of}, "deploy")
+		s.changeFile(files[0])
+		s.Time(Row{Title: "`deploy` after an edit" + of + ", without a watch"}, "deploy")
+		s.Run("compose", "down")
+	}
+}
