@@ -31,13 +31,17 @@ func (r *rig) boundTask(id string, desired swarm.TaskState) {
 
 func (r *rig) setVolumes(all ...volume.Instance) {
 	r.mu.Lock()
+	former, listeners := r.volumes, r.listeners
 	r.volumes = all
-	for _, l := range r.listeners {
-		if len(all) == 0 {
-			l <- events.Message{Type: events.VolumeEventType, Action: events.ActionDestroy, Actor: events.Actor{ID: "data"}}
+	r.mu.Unlock()
+
+	if len(all) == 0 {
+		for _, l := range listeners {
+			for _, v := range former {
+				l <- events.Message{Type: events.VolumeEventType, Action: events.ActionDestroy, Actor: events.Actor{ID: v.Name}}
+			}
 		}
 	}
-	r.mu.Unlock()
 	r.pass(compareEvery)
 }
 
@@ -157,6 +161,27 @@ func TestOnlyARemovalUnbinds(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestUnbindsMoreVolumesThanOneTransactionHolds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const nameLength = 250
+		r := newRig(t)
+		all := make([]volume.Instance, store.MaxTxn/nameLength/2)
+		for i := range all {
+			all[i] = volume.Instance{Name: fmt.Sprintf("%0*d", nameLength, i), ID: "one"}
+		}
+		r.setVolumes(all...)
+		for _, v := range all {
+			b := object.Binding{Replica: object.Replica{Service: "db", Slot: 1}, Volume: v.Name, Node: "host1", ID: v.ID}
+			r.put(b.Key(), b)
+		}
+
+		r.setVolumes()
+		if left, err := object.Bindings(t.Context(), r.store, false); err != nil || len(left) != 0 {
+			t.Errorf("%d bindings are left, %v", len(left), err)
+		}
+	})
 }
 
 // A join or a takeover gives the host another store.

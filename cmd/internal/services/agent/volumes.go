@@ -155,7 +155,7 @@ func (r *removals) see(here []volume.Instance) {
 // the report's figures of memory. It returns the report's size in bytes.
 func (a *Agent) reportVolumes(ctx context.Context, here, removed []volume.Instance, storage object.Storage) (size int, err error) {
 	self := a.cfg.Node()
-	txn, err := a.unbind(ctx, self, removed)
+	txns, err := a.unbind(ctx, self, removed)
 	if err != nil {
 		return 0, err
 	}
@@ -174,19 +174,30 @@ func (a *Agent) reportVolumes(ctx context.Context, here, removed []volume.Instan
 		return 0, err
 	}
 	known, _, err := store.Get(ctx, a.cfg.Store, report.Key, a.storeIsFull())
-	if err != nil || bytes.Equal(known.Value, report.Value) && len(txn.Then) == 0 {
+	if err != nil || bytes.Equal(known.Value, report.Value) && len(txns) == 0 {
 		return len(report.Value), err
 	}
 
-	txn.Then = append(txn.Then, report)
-	_, err = a.cfg.Store.Txn(ctx, txn)
-	return len(report.Value), err
+	// The report goes first. While the store lists a volume, the leader would bind a replica to it again.
+	if len(txns) == 0 {
+		txns = []store.Txn{{}}
+	}
+	txns[0].Then = append(txns[0].Then, report)
+	for _, txn := range txns {
+		if _, err := a.cfg.Store.Txn(ctx, txn); err != nil {
+			return len(report.Value), err
+		}
+	}
+	return len(report.Value), nil
 }
 
-// unbind ends the bindings to removed volumes, or marks them if their service exists.
-func (a *Agent) unbind(ctx context.Context, self string, removed []volume.Instance) (txn store.Txn, err error) {
+// unbindsPerTxn leaves most of a transaction to the report, however many volumes were removed.
+const unbindsPerTxn = 100
+
+// unbind returns the transactions that end the bindings to removed volumes, or mark them if their service exists.
+func (a *Agent) unbind(ctx context.Context, self string, removed []volume.Instance) (txns []store.Txn, err error) {
 	if len(removed) == 0 {
-		return txn, nil
+		return nil, nil
 	}
 
 	bindings, err := object.Bindings(ctx, a.cfg.Store, false)
@@ -194,22 +205,27 @@ func (a *Agent) unbind(ctx context.Context, self string, removed []volume.Instan
 		return b.Node != self || b.RemovedFrom != "" || !slices.Contains(removed, volume.Instance{Name: b.Volume, ID: b.ID})
 	})
 	if len(bindings) == 0 {
-		return txn, err
+		return nil, err
 	}
 	services, err := object.Services(ctx, a.cfg.Store, false)
 	if err != nil {
-		return txn, err
+		return nil, err
 	}
 
-	for _, b := range bindings {
-		op := store.Op{Key: b.Key(), Delete: true}
-		if i := slices.IndexFunc(services, func(s *object.Service) bool { return s.Spec.Name == b.Service }); i >= 0 {
-			b.RemovedFrom = services[i].ID
-			if op, err = object.Put(b.Key(), b); err != nil {
-				return txn, err
+	for batch := range slices.Chunk(bindings, unbindsPerTxn) {
+		var txn store.Txn
+		for _, b := range batch {
+			op := store.Op{Key: b.Key(), Delete: true}
+			if i := slices.IndexFunc(services, func(s *object.Service) bool { return s.Spec.Name == b.Service }); i >= 0 {
+				b.RemovedFrom = services[i].ID
+				if op, err = object.Put(b.Key(), b); err != nil {
+					return nil, err
+				}
 			}
+			txn.If = append(txn.If, store.Cond{Key: b.Key(), Rev: b.Rev})
+			txn.Then = append(txn.Then, op)
 		}
-		txn.If, txn.Then = append(txn.If, store.Cond{Key: b.Key(), Rev: b.Rev}), append(txn.Then, op)
+		txns = append(txns, txn)
 	}
-	return txn, nil
+	return txns, nil
 }
