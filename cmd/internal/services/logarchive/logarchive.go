@@ -77,10 +77,14 @@ type Segment struct {
 type Archive struct {
 	root string
 	mu   sync.Mutex // held while segments are written or removed
+
+	// records spares each removal of a container the reading of all segments' records.
+	recordsMu sync.Mutex
+	records   map[string]Segment // by ID
 }
 
 // New returns the archive in a directory, which is created when it is first needed.
-func New(root string) *Archive { return &Archive{root: root} }
+func New(root string) *Archive { return &Archive{root: root, records: map[string]Segment{}} }
 
 // Dir returns the directory of a segment's log. ok is false if id does not have the form of a segment's ID.
 func (a *Archive) Dir(id string) (dir string, ok bool) {
@@ -89,19 +93,34 @@ func (a *Archive) Dir(id string) (dir string, ok bool) {
 
 // Segments returns the segments, the most recently updated first. One whose record is unreadable has only an ID.
 func (a *Archive) Segments() []Segment {
-	entries, _ := os.ReadDir(a.root) // missing until the first segment
+	a.recordsMu.Lock()
+	defer a.recordsMu.Unlock()
 
+	entries, _ := os.ReadDir(a.root) // missing until the first segment
+	present := map[string]Segment{}
 	var segments []Segment
 	for _, entry := range entries {
-		var segment Segment
-		if record, err := os.ReadFile(filepath.Join(a.root, entry.Name(), recordFile)); err == nil {
-			_ = json.Unmarshal(record, &segment) // without a date, the segment expires at once
+		segment, isKnown := a.records[entry.Name()]
+		if !isKnown {
+			segment, isKnown = a.readRecord(entry.Name())
 		}
-		segment.ID = entry.Name()
+		if isKnown {
+			present[segment.ID] = segment
+		}
 		segments = append(segments, segment)
 	}
+	a.records = present
+
 	slices.SortFunc(segments, func(x, y Segment) int { return y.Updated.Compare(x.Updated) })
 	return segments
+}
+
+// readRecord returns a segment without a date, which expires at once, if the record is unreadable.
+func (a *Archive) readRecord(id string) (segment Segment, isRead bool) {
+	record, err := os.ReadFile(filepath.Join(a.root, id, recordFile))
+	isRead = err == nil && json.Unmarshal(record, &segment) == nil
+	segment.ID = id
+	return segment, isRead
 }
 
 // Add copies the end of a stopped container's log from logDir into the archive.
@@ -176,6 +195,10 @@ func (a *Archive) save(segment Segment) error {
 	if err := os.WriteFile(path+".new", record, 0o600); err != nil {
 		return err
 	}
+
+	a.recordsMu.Lock()
+	defer a.recordsMu.Unlock()
+	delete(a.records, segment.ID)
 	return os.Rename(path+".new", path)
 }
 
