@@ -83,7 +83,7 @@ func (j *job) save(ctx context.Context) error {
 		printf(j.progress, "Left out: %s.", what)
 	}
 	if faults := slices.Concat(s.missing, exports.Outdated); len(faults) > 0 {
-		return fmt.Errorf("backup %s was saved, but without the present state of %s", s.summary.ID, strings.Join(faults, "; "))
+		return fmt.Errorf("backup %s was saved, but without the present state of %s", s.summary.ID, joinByReason(faults))
 	}
 	j.result.Backups = []api.Backup{s.summary}
 	j.result.LeftOut = s.manifest.LeftOut
@@ -100,6 +100,26 @@ func (j *job) save(ctx context.Context) error {
 			"    minictl backup update --keep-all", s.summary.ID, err)
 	}
 	return nil
+}
+
+// joinByReason joins texts of the form "subject: reason". It states each reason once, because a host that fails does so for all its
+// volumes.
+func joinByReason(texts []string) string {
+	var reasons []string
+	subjects := map[string][]string{}
+	for _, text := range texts {
+		subject, reason, _ := strings.Cut(text, ": ")
+		if subjects[reason] == nil {
+			reasons = append(reasons, reason)
+		}
+		subjects[reason] = append(subjects[reason], subject)
+	}
+
+	var groups []string
+	for _, reason := range reasons {
+		groups = append(groups, strings.Join(subjects[reason], ", ")+": "+reason)
+	}
+	return strings.Join(groups, "; ")
 }
 
 // openAndCopy opens the repository while it takes the volumes' copies. If the repository cannot be opened, it calls abort.
