@@ -46,7 +46,8 @@ func (r *Recovery) Find(ctx context.Context, nameOrID, address string) error {
 			r.env.Peers.AwaitSightings(ctx, start)
 			return nil
 		}
-		return fmt.Errorf("find %s at %s: %w", nameOrID, addr, err)
+		return fmt.Errorf("find %s at %s: %w: check that this is its address, that its daemon runs, and that TCP port %d is open",
+			nameOrID, addr, err, addr.Port())
 	}
 	if err := r.env.Peers.Liveness.Await(ctx, id); err != nil {
 		return fmt.Errorf("find %s at %s: it answered and was not seen again: %w: %w", nameOrID, addr, err, errdefs.ErrUnavailable)
