@@ -67,7 +67,7 @@ func newRemoveCommand(c *console.Console) *cobra.Command {
 		ValidArgsFunction:     complete.Volumes(c),
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, names []string) error {
-			return c.EachError(names, "remove volumes", func(name string) error {
+			return c.EachAtOnce(ctx, names, "remove volumes", func(ctx context.Context, name string) error {
 				_, err := cl.VolumeRemove(ctx, name, client.VolumeRemoveOptions{Force: force})
 				return err
 			})
