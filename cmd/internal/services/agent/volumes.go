@@ -142,13 +142,16 @@ func (r *removals) noteBacklog(volumeEvents <-chan events.Message) {
 
 // see takes note of the volumes that exist after the events so far.
 func (r *removals) see(here []volume.Instance) {
+	exists := map[volume.Instance]bool{}
 	for _, c := range here {
-		same := func(o volume.Instance) bool { return o.Name == c.Name && o.ID == c.ID }
-		r.gone, r.known[c.Name] = slices.DeleteFunc(r.gone, same), slices.DeleteFunc(r.known[c.Name], same)
+		identity := volume.Instance{Name: c.Name, ID: c.ID}
+		exists[identity] = true
+		r.known[c.Name] = slices.DeleteFunc(r.known[c.Name], func(o volume.Instance) bool { return o == identity })
 		if c.MovedTo == "" { // the source of a move does not count: its data lives on
-			r.known[c.Name] = append(r.known[c.Name], volume.Instance{Name: c.Name, ID: c.ID})
+			r.known[c.Name] = append(r.known[c.Name], identity)
 		}
 	}
+	r.gone = slices.DeleteFunc(r.gone, func(o volume.Instance) bool { return exists[o] })
 }
 
 // reportVolumes writes this host's volumes if the store has others, and ends the bindings to those that were removed. storage has

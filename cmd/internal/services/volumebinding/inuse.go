@@ -15,6 +15,9 @@ func Names(s *object.Service, n object.Node, volume string) bool {
 	t.For = n.ID
 
 	return slices.ContainsFunc(named(t), func(m mount.Mount) bool {
+		if !templated(m) {
+			return m.Source == volume
+		}
 		return slices.ContainsFunc(slotsIn(volume), func(slot int) bool {
 			t.Slot = slot
 			return expand(m, t, n) == volume

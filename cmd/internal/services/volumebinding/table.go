@@ -143,8 +143,13 @@ func (tb *Table) node(b *object.Binding) object.Node {
 
 // of returns the bindings that apply to a task. Its replica may have more, from volumes that the spec no longer mounts.
 func (tb *Table) of(s *object.Service, t *object.Task) (out []*object.Binding) {
-	for _, b := range tb.bindings[ReplicaOf(s, t)] {
-		if isBindable(t, tb.node(b), b.Volume) {
+	var node string
+	var names []string // bindable on node. A task may mount hundreds of volumes, nearly always of one node
+	for i, b := range tb.bindings[ReplicaOf(s, t)] {
+		if i == 0 || b.Node != node {
+			node, names = b.Node, bindable(t, tb.node(b))
+		}
+		if slices.Contains(names, b.Volume) {
 			out = append(out, b)
 		}
 	}

@@ -1,6 +1,7 @@
 package volumebinding
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -157,5 +158,26 @@ func TestSupersededVolumeIsNoCandidate(t *testing.T) {
 	v := New(state).Where(renamed, Example(renamed, 1), reportWait)
 	if v.Wait != "" || v.Allow(state.Nodes[0]) || !v.Allow(state.Nodes[1]) {
 		t.Errorf("want only the host with the restored volume: %+v", v)
+	}
+}
+
+func TestMountsAreNotListedForEachBinding(t *testing.T) {
+	const count = 200
+	s := service("db", 1, dir("/srv"))
+	var bindings []*object.Binding
+	for i := range count {
+		name := fmt.Sprint("data", i)
+		s.Spec.TaskTemplate.ContainerSpec.Mounts = append(s.Spec.TaskTemplate.ContainerSpec.Mounts, vol(name))
+		bindings = append(bindings, &object.Binding{Replica: object.Replica{Service: "db", Slot: 1}, Volume: name, Node: "a", ID: "1"})
+	}
+	table := New(State{Services: []*object.Service{s}, Nodes: []object.Node{{Node: swarm.Node{ID: "a"}}}, Bindings: bindings})
+
+	allocations := testing.AllocsPerRun(1, func() {
+		if ids, _ := table.Identities(s, Example(s, 1)); len(ids) != count {
+			t.Errorf("%d of %d volumes are bound", len(ids), count)
+		}
+	})
+	if allocations > 3*count {
+		t.Errorf("%.0f allocations for %d volumes", allocations, count)
 	}
 }

@@ -54,20 +54,21 @@ func (inv DataInventory) bindingTable(services []*object.Service) *volumebinding
 // volumeInstance is a volume on one host. Volumes of the same name on different hosts have different data.
 type volumeInstance struct {
 	name string
-	node object.Node
+	node *object.Node
 	// boundService names the service that is bound to the volume. It is empty if this entry comes from the host's report.
 	boundService string
 }
 
 // isMountedBy reports whether a replica of service would mount the volume if the replica ran on the volume's host.
 func (v volumeInstance) isMountedBy(service *object.Service) bool {
-	return volumebinding.Names(service, v.node, v.name)
+	return volumebinding.Names(service, *v.node, v.name)
 }
 
 // volumeInstances returns the volumes that exist. A volume has one entry if its host reports it, and one for each binding.
 func (inv DataInventory) volumeInstances() []volumeInstance {
 	var instances []volumeInstance
-	for _, node := range inv.Nodes {
+	for i := range inv.Nodes {
+		node := &inv.Nodes[i]
 		for _, reported := range node.Volumes {
 			if reported.MovedTo == "" {
 				instances = append(instances, volumeInstance{name: reported.Name, node: node})

@@ -62,9 +62,9 @@ func (c *dataCheck) reportUnreachableVolume(service *object.Service, eligible []
 	var boundHosts, reportingHosts []object.Node
 	for _, instance := range instances {
 		if instance.boundService != "" {
-			boundHosts = append(boundHosts, instance.node)
+			boundHosts = append(boundHosts, *instance.node)
 		} else {
-			reportingHosts = append(reportingHosts, instance.node)
+			reportingHosts = append(reportingHosts, *instance.node)
 		}
 	}
 
