@@ -37,6 +37,27 @@ func timeContainers(s *Session) {
 	s.WantLines(s.Run("ps", "-aq")+s.Run("volume", "ls", "-q"), 0)
 }
 
+// leftoversPart times a host on which stopped containers and their volumes have piled up.
+func leftoversPart() Part {
+	return Part{Name: "leftovers", Usual: 100, Unit: "containers", Interfaces: localInterfaces(), Run: timeLeftovers}
+}
+
+func timeLeftovers(s *Session) {
+	for range s.Size {
+		s.Time(Row{"`create` among stopped containers", asFast}, "create", "-v", "/data", "-v", fmt.Sprintf("%s:/named", s.Data(12)), "busybox")
+	}
+
+	s.WantLines(s.Repeat(Row{"`ps -a` of stopped containers", asFast}, "ps", "-a"), 1+s.Size)
+	s.WantLines(s.Repeat(Row{"`ps` among stopped containers", asFast}, "ps"), 1)
+	s.WantLines(s.Repeat(Row{"`volume ls` among stopped containers", asFast}, "volume", "ls"), 1+2*s.Size)
+	s.Repeat(Row{"`images` among stopped containers", asFast}, "images")
+	s.Repeat(Row{"`system df` among stopped containers", asFast}, "system", "df")
+	s.Repeat(Row{"`run --rm` among stopped containers", asFast}, "run", "--rm", "-v", "/data", "busybox", "true")
+	s.Time(Row{"`system prune --volumes`", asFast}, "system", "prune", "-f", "--volumes")
+	s.Time(Row{"`volume prune` of named volumes", asFast}, "volume", "prune", "-af")
+	s.WantLines(s.Run("ps", "-aq")+s.Run("volume", "ls", "-q"), 0)
+}
+
 // clientPart times the commands whose work does not depend on any input.
 func clientPart() Part {
 	return Part{Name: "client", Interfaces: AllInterfaces(), Run: timeClient}

@@ -16,6 +16,11 @@ func variablesPart() Part {
 	return Part{Name: "deploy-variables", Usual: 50, Unit: "variables", Interfaces: []Interface{CLI}, Run: timeVariables}
 }
 
+// objectsPart times a service with many volumes, secrets, configs or networks.
+func objectsPart() Part {
+	return Part{Name: "deploy-objects", Usual: 20, Unit: "objects", Interfaces: []Interface{CLI}, Run: timeObjects}
+}
+
 // idleService turns off the watch of a release, which compose does not have, and which does not grow with the input.
 // It listens, because minictl waits a minute for a server that has published ports and opens none.
 const idleService = "  s%d: {image: busybox, command: httpd -f, init: true, restart: always, env_file: .env, " +
@@ -35,6 +40,30 @@ func timeVariables(s *Session) {
 	}
 	s.WriteFile("compose.yaml", file)
 	timeLargeProject(s, "a large .env", services, s.Size)
+}
+
+func timeObjects(s *Session) {
+	for _, kind := range []struct {
+		key, use, definition string // NAME stands for the object's
+		count                int
+	}{
+		{"volumes", "'NAME:/NAME'", "{}", s.Size},
+		{"secrets", "NAME", "{file: files/NAME}", s.Size},
+		{"configs", "NAME", "{file: files/NAME}", s.Size},
+		{"networks", "NAME", "{}", s.Size / 10}, // Docker has addresses for 30
+	} {
+		var uses, definitions []string
+		for i := range kind.count {
+			name := fmt.Sprint(kind.key, i)
+			s.WriteFile("files/"+name, string(s.Data(500)))
+			uses = append(uses, strings.ReplaceAll(kind.use, "NAME", name))
+			definitions = append(definitions, name+": "+strings.ReplaceAll(kind.definition, "NAME", name))
+		}
+
+		service := fmt.Sprintf(idleService, 0, kind.key+": ["+strings.Join(uses, ", ")+"]")
+		s.WriteFile("compose.yaml", fmt.Sprintf("name: %s\nservices:\n%s%[1]s: {%[3]s}\n", kind.key, service, strings.Join(definitions, ", ")))
+		timeLargeProject(s, "many "+kind.key, 1, 1)
+	}
 }
 
 // timeLargeProject deploys the session's compose file twice, with other values for all variables of .env.

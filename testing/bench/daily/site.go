@@ -36,6 +36,20 @@ func timeRoutes(s *Session) {
 	s.Time(Row{Title: "`compose down` of many routes"}, "compose", "down")
 }
 
+// sitesPart times many services, each with a route of its own.
+func sitesPart() Part {
+	return Part{Name: "sites", Usual: 10, Unit: "services", Interfaces: []Interface{CLI}, Run: timeSites, HasNoPeer: true}
+}
+
+func timeSites(s *Session) {
+	file := "services:\n"
+	for i := range s.Size {
+		file += fmt.Sprintf(idleService, i, fmt.Sprintf("x-routes: ['%s.internal:80']", s.Data(12)))
+	}
+	s.WriteFile("compose.yaml", file)
+	timeLargeProject(s, "a route for each service", s.Size, 1)
+}
+
 // siteFilesPart times the ways in which a project's files reach a replica: as assets that outlast a release, and as mounts.
 func siteFilesPart() Part {
 	return Part{Name: "site-files", Usual: 900, Unit: "files", Interfaces: []Interface{CLI, SSH}, Run: timeSiteFiles, HasNoPeer: true}
