@@ -52,10 +52,15 @@ func (f Set) Begins(key string, of ...string) bool {
 // Named reports whether any value of key matches any of names, as a substring or a regular expression.
 func (f Set) Named(key string, names ...string) bool {
 	return f.Any(key, func(v string) bool {
+		if slices.ContainsFunc(names, func(name string) bool { return strings.Contains(name, v) }) {
+			return true
+		}
+		// A deploy asks for hundreds of volumes by name, and each value would be compiled for each volume.
+		if isLiteral := regexp.QuoteMeta(v) == v; isLiteral {
+			return false
+		}
 		re, err := regexp.Compile(v)
-		return slices.ContainsFunc(names, func(name string) bool {
-			return strings.Contains(name, v) || (err == nil && re.MatchString(name))
-		})
+		return err == nil && slices.ContainsFunc(names, re.MatchString)
 	})
 }
 
