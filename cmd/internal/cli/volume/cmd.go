@@ -67,7 +67,8 @@ func newRemoveCommand(c *console.Console) *cobra.Command {
 		ValidArgsFunction:     complete.Volumes(c),
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, names []string) error {
-			return c.EachAtOnce(ctx, names, "remove volumes", func(ctx context.Context, name string) error {
+			// One after the other, so that an interrupt spares the rest of a mistaken list.
+			return c.EachError(names, "remove volumes", func(name string) error {
 				_, err := cl.VolumeRemove(ctx, name, client.VolumeRemoveOptions{Force: force})
 				return err
 			})
