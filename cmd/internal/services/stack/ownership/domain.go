@@ -14,8 +14,8 @@ import (
 // domains says who has which host names before a change.
 type domains struct {
 	routes       routing.Table
-	ownHosts     map[string]bool // those with a route of the stack that changes
-	formerRoutes map[string]bool // the names of the routes in its last release
+	ownHosts     map[string]bool // the host names on which the changing stack has a route
+	formerRoutes map[string]bool // the names of the routes in that stack's last release
 	otherOwners  []domainOwner
 }
 
@@ -39,9 +39,9 @@ func (c Cluster) domains() domains {
 }
 
 // takenDomains describes the new routes of a service that lie in another stack's domain. A redirect counts like any other route.
-func (c Cluster) takenDomains(d domains, change Change, wanted swarm.ServiceSpec) (takings []Taking) {
+func (c Cluster) takenDomains(current func() domains, change Change, wanted swarm.ServiceSpec) (takings []Taking) {
 	for _, route := range routing.Of(wanted) {
-		for _, owner := range c.ownersOfRoute(d, wanted, route) {
+		for _, owner := range c.ownersOfRoute(current(), wanted, route) {
 			if c.isOwnPartOfProject(change, route, owner) {
 				continue
 			}

@@ -12,6 +12,7 @@ package ownership
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -81,7 +82,7 @@ type Taking struct {
 // Takings returns all that a change would begin to take from others.
 func (c Cluster) Takings(change Change) []Taking {
 	takings := slices.Concat(c.takenObjects(change), c.takenTags(change))
-	domains := c.domains()
+	domains := sync.OnceValue(c.domains) // parses all routes of the cluster, which a change without routes does not need
 	for _, wanted := range change.Services {
 		takings = slices.Concat(takings,
 			c.takenDomains(domains, change, wanted), c.takenData(wanted), c.takenValues(wanted, change.LocalVariables[wanted.Name]))
