@@ -44,7 +44,7 @@ func timeVariables(s *Session) {
 
 func timeObjects(s *Session) {
 	for _, kind := range []struct {
-		key, use, definition string // NAME stands for the object's
+		key, use, definition string // NAME stands for the object's name
 		count                int
 	}{
 		{"volumes", "'NAME:/NAME'", "{}", s.Size},

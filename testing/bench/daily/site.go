@@ -23,16 +23,28 @@ func timeRoutes(s *Session) {
 		s.WriteFile("compose.yaml", fmt.Sprintf(siteService, "image: busybox, tmpfs: /www, x-routes: ["+strings.Join(routes, ", ")+"]"))
 	}
 
+	timeDeploy := func(title string) {
+		out := s.Time(Row{Title: title}, "deploy")
+		newest := strings.TrimSuffix(routes[len(routes)-1], ":80")
+		if !strings.Contains(out, newest) || strings.Contains(out, "does not answer") {
+			s.Fatalf("%s: not all routes are served:\n%.2000s", title, out)
+		}
+	}
+
 	addRoutes(s.Size)
-	s.Time(Row{Title: "first `deploy` of many routes"}, "deploy")
-	s.Repeat(Row{Title: "unchanged `deploy` of many routes"}, "deploy")
+	timeDeploy("first `deploy` of many routes")
+	for range repeats {
+		timeDeploy("unchanged `deploy` of many routes")
+	}
 	addRoutes(1)
-	s.Time(Row{Title: "`deploy` of one route more"}, "deploy")
+	timeDeploy("`deploy` of one route more")
 	s.WantLines(s.Repeat(Row{Title: "`route ls`"}, "route", "ls", "-q"), len(routes))
 	s.Repeat(Row{Title: "`cluster status` with many routes"}, "cluster", "status")
+
 	routes = nil
 	addRoutes(s.Size)
-	s.Time(Row{Title: "`deploy` of other names for all routes"}, "deploy")
+	timeDeploy("`deploy` of other names for all routes")
+	s.WantLines(s.Run("route", "ls", "-q"), len(routes))
 	s.Time(Row{Title: "`compose down` of many routes"}, "compose", "down")
 }
 
@@ -80,8 +92,18 @@ func timeSiteFiles(s *Session) {
 		s.Time(Row{Title: "first `deploy`" + of}, "deploy")
 		countFiles(s.Size)
 		s.Repeat(Row{Title: "unchanged `deploy`" + of}, "deploy")
-		s.changeFile(files[0])
-		s.Time(Row{Title: "`deploy` after an edit" + of + ", without a watch"}, "deploy")
+		if kind.name == "copy" { // the other kind ignores edits
+			s.WriteFile(files[0], "edited")
+			s.Time(Row{Title: "`deploy` of an edit" + of + ", without a watch"}, "deploy")
+			s.wantInReplica("project", "cat /www/dir0/file0", "edited")
+		}
 		s.Run("compose", "down")
+	}
+}
+
+// wantInReplica ends the session unless a command in a stack's service web prints this.
+func (s *Session) wantInReplica(stack, command, want string) {
+	if got := s.Run("compose", "-p", stack, "exec", "-T", "web", "sh", "-c", command); got != want {
+		s.Fatalf("%s prints %.200q, want %q", command, got, want)
 	}
 }

@@ -47,10 +47,15 @@ func timeStacks(s *Session) {
 	query("cluster stats")
 	query("volume copies")
 	query("stack history", last)
-	query("env set", "-p", last, "SETTING=stored")
+	var setting string
+	for range repeats {
+		setting = string(s.Data(12))
+		s.Time(Row{Title: "`env set` among stacks"}, "env", "set", "-p", last, "SETTING="+setting)
+	}
 	query("env ls", "-p", last)
 	s.TimeShell(Row{Title: "`doctor` among stacks"}, `"$CLI" doctor || [ $? = 1 ]`) // it finds fault with a lab's hosts
 	s.Time(Row{Title: "`deploy` of a variable among stacks, without a watch"}, "deploy", "-p", last)
+	s.wantInReplica(last, "printenv SETTING", setting+"\n")
 	s.Time(Row{Title: "`stack files` among stacks"}, "stack", "files", last, "-o", "files")
 
 	s.WriteFile("phrase", string(s.Data(30)))

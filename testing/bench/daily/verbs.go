@@ -98,5 +98,9 @@ func timeComposeVerbs(s *Session) {
 	change(s.Size, "start")
 	s.Time(row("kill"), "compose", "kill") // what follows depends on the restart policy
 	change(0, "rm", "--stop", "--force")
-	change(0, "create")
+	s.WantLines(s.Run("ps", "-aq"), 0)
+
+	// minictl makes the containers only at the start.
+	s.TimeShell(Row{"`compose create` and `start`", asFast}, `"$CLI" compose create; "$CLI" compose start`)
+	s.WantLines(s.Run("ps", "-q"), s.Size)
 }
