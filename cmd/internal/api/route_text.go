@@ -143,6 +143,8 @@ func (r *Route) setAddress(text string) error {
 	if err == nil {
 		return nil
 	}
+
+	// The expression only improves an error. It would take longer than the parsing.
 	match := portWithProtocol.FindStringSubmatch(text)
 	if match == nil {
 		return err

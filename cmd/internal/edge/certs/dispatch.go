@@ -14,7 +14,7 @@ import (
 const (
 	// maxJobs is the number of jobs of each kind that may use the network at the same time.
 	maxJobs = 8
-	// maxLocalJobs is higher, so that many new names share a dispatch, the store's syncs and the proxies' updates.
+	// maxLocalJobs is higher, so that many new names share a dispatch and an update of the proxies.
 	maxLocalJobs = 64
 )
 

@@ -43,7 +43,7 @@ type Issuer struct {
 func (i *Issuer) Run(ctx context.Context) error {
 	r := &reconciler{
 		Issuer:          i,
-		results:         make(chan jobResult, maxLocalJobs+numJobKinds*maxJobs),
+		results:         make(chan jobResult, maxLocalJobs+(numJobKinds-1)*maxJobs),
 		services:        map[string]serviceRoutes{},
 		records:         map[string]record{},
 		names:           map[string]*nameState{},

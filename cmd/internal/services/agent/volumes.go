@@ -177,11 +177,12 @@ func (a *Agent) reportVolumes(ctx context.Context, here, removed []volume.Instan
 		return 0, err
 	}
 	known, _, err := store.Get(ctx, a.cfg.Store, report.Key, a.storeIsFull())
-	if err != nil || bytes.Equal(known.Value, report.Value) && len(txns) == 0 {
+	isUpToDate := bytes.Equal(known.Value, report.Value) && len(txns) == 0
+	if err != nil || isUpToDate {
 		return len(report.Value), err
 	}
 
-	// The report goes first. While the store lists a volume, the leader would bind a replica to it again.
+	// The report is in the first transaction. While the store lists a volume, the leader would bind a replica to it again.
 	if len(txns) == 0 {
 		txns = []store.Txn{{}}
 	}

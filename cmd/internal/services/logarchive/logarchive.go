@@ -78,7 +78,7 @@ type Archive struct {
 	root string
 	mu   sync.Mutex // held while segments are written or removed
 
-	// records spares each removal of a container the reading of all segments' records.
+	// records caches the segments' records, because each removal of a container lists them.
 	recordsMu sync.Mutex
 	records   map[string]Segment // by ID
 }
@@ -100,11 +100,11 @@ func (a *Archive) Segments() []Segment {
 	present := map[string]Segment{}
 	var segments []Segment
 	for _, entry := range entries {
-		segment, isKnown := a.records[entry.Name()]
-		if !isKnown {
-			segment, isKnown = a.readRecord(entry.Name())
+		segment, isValid := a.records[entry.Name()]
+		if !isValid {
+			segment, isValid = a.readRecord(entry.Name())
 		}
-		if isKnown {
+		if isValid {
 			present[segment.ID] = segment
 		}
 		segments = append(segments, segment)
@@ -116,11 +116,11 @@ func (a *Archive) Segments() []Segment {
 }
 
 // readRecord returns a segment without a date, which expires at once, if the record is unreadable.
-func (a *Archive) readRecord(id string) (segment Segment, isRead bool) {
+func (a *Archive) readRecord(id string) (segment Segment, isValid bool) {
 	record, err := os.ReadFile(filepath.Join(a.root, id, recordFile))
-	isRead = err == nil && json.Unmarshal(record, &segment) == nil
+	isValid = err == nil && json.Unmarshal(record, &segment) == nil
 	segment.ID = id
-	return segment, isRead
+	return segment, isValid
 }
 
 // Add copies the end of a stopped container's log from logDir into the archive.

@@ -143,13 +143,15 @@ func (tb *Table) node(b *object.Binding) object.Node {
 
 // of returns the bindings that apply to a task. Its replica may have more, from volumes that the spec no longer mounts.
 func (tb *Table) of(s *object.Service, t *object.Task) (out []*object.Binding) {
-	var node string
-	var names []string // bindable on node. A task may mount hundreds of volumes, nearly always of one node
+	// A task may mount hundreds of volumes, nearly always on one node. So the mounts are listed again only when the node changes.
+	var nodeID string
+	var bindableNames []string
 	for i, b := range tb.bindings[ReplicaOf(s, t)] {
-		if i == 0 || b.Node != node {
-			node, names = b.Node, bindable(t, tb.node(b))
+		if i == 0 || b.Node != nodeID {
+			nodeID = b.Node
+			bindableNames = bindable(t, tb.node(b))
 		}
-		if slices.Contains(names, b.Volume) {
+		if slices.Contains(bindableNames, b.Volume) {
 			out = append(out, b)
 		}
 	}
