@@ -55,7 +55,7 @@ func timeStacks(s *Session) {
 	query("env ls", "-p", last)
 	s.TimeShell(Row{Title: "`doctor` among stacks"}, `"$CLI" doctor || [ $? = 1 ]`) // it finds fault with a lab's hosts
 	s.Time(Row{Title: "`deploy` of a variable among stacks, without a watch"}, "deploy", "-p", last)
-	s.wantInReplica(last, "printenv SETTING", setting+"\n")
+	s.wantInReplica(last, "echo $SETTING", setting+"\n")
 	s.Time(Row{Title: "`stack files` among stacks"}, "stack", "files", last, "-o", "files")
 
 	s.WriteFile("phrase", string(s.Data(30)))
