@@ -239,7 +239,7 @@ func (g *global) newPortCommand() *cobra.Command {
 	}
 
 	index, protocol := addIndex(cmd), cmd.Flags().String("protocol", "tcp", "tcp or udp")
-	return g.verb(cmd, func(ctx context.Context, p *project, args []string) error {
+	return g.quickVerb(cmd, func(ctx context.Context, p *project, args []string) error {
 		r, err := p.runningReplica(ctx, args[0], *index)
 		if err != nil {
 			return err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 )
@@ -80,18 +81,28 @@ func (p *project) onHosts(hosts []host, do func(h host, cl *client.Client) error
 	return errors.Join(errs...)
 }
 
-// onReplicas calls do with the index of each replica on a host that is up, and names the other hosts. The hosts work side by side.
+// concurrentReplicas is how many of one host's replicas onReplicas works on at once.
+const concurrentReplicas = 8
+
+// onReplicas calls do, concurrently, with the index of each replica on a host that is up. It names the other hosts.
 func (p *project) onReplicas(replicas []replica, do func(i int, cl *client.Client) error) error {
 	hosts := hostsOf(replicas)
 	p.warnOfDown(hosts, "its replicas are left out")
 
-	return p.onHosts(hosts, func(h host, cl *client.Client) (err error) {
+	return p.onHosts(hosts, func(h host, cl *client.Client) error {
+		errs := make([]error, len(replicas))
+		var calls errgroup.Group
+		calls.SetLimit(concurrentReplicas)
 		for i, r := range replicas {
 			if r.host == h {
-				err = errors.Join(err, do(i, cl))
+				calls.Go(func() error {
+					errs[i] = do(i, cl)
+					return nil
+				})
 			}
 		}
-		return err
+		_ = calls.Wait() // errs has every error, in the order of the replicas
+		return errors.Join(errs...)
 	})
 }
 

@@ -33,7 +33,7 @@ func (g *global) newImagesCommand() *cobra.Command {
 	format := cmd.Flags().String("format", "table", tableOrJSONHelp)
 	quiet := cmd.Flags().BoolP("quiet", "q", false, "Only display IDs")
 
-	return g.verb(cmd, func(ctx context.Context, p *project, names []string) error {
+	return g.quickVerb(cmd, func(ctx context.Context, p *project, names []string) error {
 		rows, err := p.images(ctx, names)
 		if err != nil {
 			return err

@@ -3,8 +3,10 @@ package compose_test
 import (
 	"bufio"
 	"io"
+	"maps"
 	"net"
 	"net/http"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -72,6 +74,17 @@ func TestDailyVerbsWaitForFewRoundTrips(t *testing.T) {
 
 	d := waves(t, first, map[string]string{"/containers/json": `[{"Id": "c", "State": "running", "Status": "Up 3 days"}]`})
 	if r := clitest.Run(t, d, "compose", "ps"); !strings.Contains(r.Out, "Up 3 days") || len(d.Requests()) != len(first)+2 {
+		t.Errorf("%+v after %q", r, d.Requests())
+	}
+
+	twoReplicas := maps.Clone(first)
+	twoReplicas["/tasks"] = strings.Replace(first["/tasks"], "[", `[{"ID": "u", "ServiceID": "w", "Slot": 2, "NodeID": "n",
+		"Spec": {"ContainerSpec": {}}, "Status": {"State": "running", "ContainerStatus": {"ContainerID": "d"}}}, `, 1)
+	d = waves(t, twoReplicas, map[string]string{
+		"/containers/c/top": `{"Titles": ["CMD"], "Processes": [["first"]]}`,
+		"/containers/d/top": `{"Titles": ["CMD"], "Processes": [["second"]]}`,
+	})
+	if r := clitest.Run(t, d, "compose", "top"); !regexp.MustCompile(`first\n.*second\n`).MatchString(r.Out) {
 		t.Errorf("%+v after %q", r, d.Requests())
 	}
 

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
@@ -111,21 +110,21 @@ func (p *project) setPaused(ctx context.Context, services []service, paused bool
 		return err
 	}
 
-	var mu sync.Mutex
-	var toChange []replica
+	needsChange := make([]bool, len(running))
 	inspectErr := p.onReplicas(running, func(i int, cl *client.Client) error {
 		now, err := cl.ContainerInspect(ctx, running[i].id(), client.ContainerInspectOptions{})
 		if err != nil {
 			return fmt.Errorf("%s: %w", running[i].name(), err)
 		}
-
-		mu.Lock()
-		defer mu.Unlock()
-		if now.Container.State.Paused != paused {
-			toChange = append(toChange, running[i])
-		}
+		needsChange[i] = now.Container.State.Paused != paused
 		return nil
 	})
+	var toChange []replica
+	for i, r := range running {
+		if needsChange[i] {
+			toChange = append(toChange, r)
+		}
+	}
 
 	done := map[bool]string{true: "Paused", false: "Unpaused"}[paused]
 	changeErr := p.applyToContainers(toChange, done, func(cl *client.Client, id string) (err error) {
@@ -155,17 +154,21 @@ func (p *project) runningContainers(ctx context.Context, services []service, one
 
 // applyToContainers calls do for each container on its host, and reports the status done.
 func (p *project) applyToContainers(all []replica, done string, do func(cl *client.Client, id string) error) error {
-	var mu sync.Mutex
-	return p.onReplicas(all, func(i int, cl *client.Client) error {
+	isDone := make([]bool, len(all))
+	err := p.onReplicas(all, func(i int, cl *client.Client) error {
 		if !p.dryRun {
 			if err := do(cl, all[i].id()); err != nil {
 				return fmt.Errorf("%s: %w", cmp.Or(all[i].oneOff, all[i].name()), err)
 			}
 		}
-
-		mu.Lock()
-		defer mu.Unlock()
-		p.report("Container "+all[i].containerName(), done)
+		isDone[i] = true
 		return nil
 	})
+
+	for i, r := range all {
+		if isDone[i] {
+			p.report("Container "+r.containerName(), done)
+		}
+	}
+	return err
 }

@@ -84,7 +84,7 @@ func (g *global) newTopCommand() *cobra.Command {
 		Short:   "Display the processes of the replicas on all hosts",
 		Example: "  minictl compose top web",
 	}
-	return g.verb(cmd, func(ctx context.Context, p *project, names []string) error {
+	return g.quickVerb(cmd, func(ctx context.Context, p *project, names []string) error {
 		replicas, err := p.running(ctx, names)
 		if err != nil {
 			return err

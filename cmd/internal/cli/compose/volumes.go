@@ -134,7 +134,7 @@ func (g *global) newVolumesCommand() *cobra.Command {
 	cmd.Flags().StringVar(&o.Format, "format", "", console.FormatHelp)
 	cmd.Flags().BoolVarP(&o.Quiet, "quiet", "q", false, "Only display volume names")
 
-	return g.verb(cmd, func(ctx context.Context, p *project, names []string) error {
+	return g.quickVerb(cmd, func(ctx context.Context, p *project, names []string) error {
 		services, err := p.named(names)
 		if err != nil {
 			return err
