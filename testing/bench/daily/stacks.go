@@ -33,6 +33,7 @@ func timeStacks(s *Session) {
 		s.Time(Row{Title: "first `deploy` of another stack"}, "deploy", "-p", last)
 	}
 
+	// No condition ends this wait: the period itself is what is measured.
 	idle := s.CostOf(func() { time.Sleep(idlePeriod) })
 	s.Record(Row{Title: "processor time of 20 idle seconds"}, Cost{Wall: idle.CPU, CPU: idle.CPU})
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 )
 
 // domains says who has which host names before a change.
@@ -20,11 +21,11 @@ type domains struct {
 }
 
 func (c Cluster) domains() domains {
-	d := domains{routes: routing.TableOf(c.specs()...), ownHosts: map[string]bool{}, formerRoutes: map[string]bool{}}
-	for _, name := range c.Stacks[c.State.Name].Routes {
-		d.formerRoutes[name] = true
+	d := domains{
+		routes:       routing.TableOf(c.specs()...),
+		ownHosts:     map[string]bool{},
+		formerRoutes: xslices.Set(c.Stacks[c.State.Name].Routes),
 	}
-
 	for _, spec := range c.specs() {
 		for _, route := range routing.Of(spec) {
 			switch stack := stackOf(spec); {
